@@ -75,6 +75,7 @@ def test_the_command_reads_parquet_and_python_cannot_double_it(desk: Desk) -> No
     (desk.folder / "pyarrow.py").write_text("raise SystemExit('a file beside the data was executed')")
     assert "accepted    3" in desk.command() and "duplicates  3" in desk.command()
     (desk.folder / "pyarrow.py").unlink()
+    assert "# Parquet: " in desk.command("--dry-run")
     for data in '"day.parquet"', 'pq.read_table("day.parquet")':
         assert "another reading" in desk.package(data, code=1)
     assert desk.stored() == TRUTH

@@ -144,7 +144,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
     int rc;
 
     assert(fd >= 0 && pwrite(fd, data, bytes, 0) == (ssize_t)bytes);
-    rc = unpack_init(&u, fd);
+    rc = unpack_init(&u, fd, NULL, false);
     while (rc >= 0 && (rc = unpack_next(&u)) > 0 && (rc = unpack_look(&u, true)) == 0) {
         struct input in = unpack_input(&u);
 

@@ -221,6 +221,7 @@ NO_ADVICE = [
     "under two names for one field",  # [test_doubts.py]
     "seems to have another", "does for cents",  # [test_units.py]
     "is not in the first records",  # [test_json_keys.py]
+    "--take-last-row s",  # [test_readings.py, test_files.py: an unfinished line]
     "needs an admin's access",  # [test_loads.py]
     "--date names only one",
     "%s--group ", "has several feeds", "If that is another market",  # [test_exchange_multicast.py: two markets]

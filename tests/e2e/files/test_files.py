@@ -417,15 +417,34 @@ def test_files_beside_a_pipe_are_checked_before_it_is_read():
     expect_equal(count("beside"), 5, "beside a good file")
 
 
-def test_a_file_that_changes_after_its_check_is_not_sent():
-    path = write("changing", HEADER + rows("A", 3))
-    with start("-", path, "--source", "changing") as p:
+@pytest.mark.parametrize("source, later, code, events", [("changing", LATE_BAD, 4, 1),
+                                                         ("longer", HEADER + rows("A", 5) + "17", 0, 4)],
+                         ids=["changed", "grown"])
+def test_only_what_was_checked_of_a_file_is_sent(source, later, code, events):
+    path = write(source, HEADER + rows("A", 3))
+    with start("-", path, "--source", source) as p:
         p.stdin.write((HEADER + rows("PIPE", 1)).encode())
         p.stdin.flush()
-        wait_until(lambda: count("changing") == 1, "the check is over, and the pipe's row is stored")
-        write("changing", LATE_BAD)
+        wait_until(lambda: count(source) == 1, "the check is over, and the pipe's row is stored")
+        write(source, later)
         said = p.communicate(timeout=WAIT_S)[1].decode()
-    expect(p.returncode == 4 and "has changed since it was checked" in said and count("changing") == 1, said)
+    expect_equal((p.returncode, "has changed since" in said, count(source)), (code, code != 0, events), said)
+
+
+def test_the_unfinished_line_of_a_file_that_is_being_written_waits_for_the_next_load():
+    with open(write("written", ""), "wb", buffering=0) as f:
+        f.write((HEADER + rows("A", 3) + "1704205900000,A,10.25,1").encode())
+        expect("is still being written" in send(f.name, "--source", "written")[1])
+        f.write(b"500")
+        expect_equal(send(f.name, "--source", "written", "--take-last-row")[0]["accepted"], 1, "with the option")
+    expect_equal(send(f.name, "--source", "written")[0]["duplicates"], 4, "without a writer")
+    expect_equal([event["size"] for event in stored("written")], [1, 2, 5, 1500], "sizes")
+
+
+def test_two_rows_with_one_id_stop_the_load_of_all_files():
+    paths = [write("id" + price, f"id,{HEADER}{price},{rows('A', 1)}7,1704205800001,A,{price},1\n") for price in "89"]
+    expect("id9: line 3: has the id of an earlier row" in failure(*paths, "--source", "one-id"))
+    expect_equal(count("one-id"), 0, "events")
 
 
 @pytest.mark.parametrize("pack", [gzip.compress, zstd, lambda data: zipped({"a": data}),
@@ -461,16 +480,16 @@ def test_a_bomb_and_a_line_of_100_mb_end_the_run():
     expect("line 5: longer than 262144 bytes" in failure(f.name))
 
 
-def test_a_file_that_grows_is_refused_with_a_sentence():
+def test_a_file_that_grows_during_its_check_is_read_to_the_end_of_its_line():
     path = write("grows", HEADER + rows("GROW", 20000) + "1704205900000,GROW,10.25,1")
     node.pause()
     with start(path, "--source", "grows", "--connect-timeout", "60") as p:
         p.stderr.readline()  # it has seen the beginning, and waits for the node
         with open(path, "a", encoding="ascii") as f:
-            f.write("00\n")
+            f.write("00\n1704205900001,GR")
         node.resume()
         said = p.communicate(timeout=WAIT_S)[1].decode()
-    expect(p.returncode == 4 and re.search("has grown while it was read.*; nothing was sent", said), said)
+    expect_equal((p.returncode, count("grows"), stored("grows")[-1]["size"]), (0, 20001, 100), said)
 
 
 def test_a_list_on_one_line_is_streamed_and_must_have_its_end():

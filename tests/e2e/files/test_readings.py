@@ -48,6 +48,10 @@ def bars(names: str, rows: Iterable[str]) -> str:
     return table(f"{names},Symbol,{OHLC},Volume", (f"{row},A,{BAR},{SIZES[i % 12]}" for i, row in enumerate(rows)))
 
 
+def priced(*prices: float) -> str:
+    return table("Time,Symbol,Price,Size", (f"{T[i]},A,{price},{SIZES[i]}" for i, price in enumerate(prices)))
+
+
 def sessions(minutes: int, is_end: bool, days: int = 3) -> str:
     """Bars from 09:30 to 16:00."""
     stamps = [m + minutes * is_end for m in range(570, 960, minutes)]
@@ -69,6 +73,7 @@ def as_json(text: str) -> str:
 
 NIGHT = ["21:00", "22:00", "23:00", "00:10", "09:00", "10:00", "14:00"]
 MONTH_ENDS = ["2024-01-31", "2024-02-29", "2024-03-28", "2024-04-30"]
+HOLIDAY_WEEKS = ["2024-01-02", "2024-01-08", "2024-01-16", "2024-01-22", "2024-01-29"]
 QUOTES = "Time,Symbol,Bid,Bid Size,Ask,Ask Size"
 
 # These are read alike from a table and from JSON.
@@ -139,6 +144,15 @@ CASES: dict[str, Case] = {
     "bars: weeks on Monday": Case(bars("Date", days("2024-03-04", 7, 4)), "", "timestamp", ["03-04T00"]),
     "bars: weeks on Friday": Case(bars("Date", days("2024-03-08", 7, 4)), "", "timestamp", ["03-04T00", "03-11T00"],
                                   "seems to be the end", "--bar-time end"),
+    "bars: weeks with a holiday": Case(bars("Date", HOLIDAY_WEEKS), "", "lengthNs", [7 * 86400 * 10**9] * 5),
+    "bars: weeks before Good Friday": Case(
+        bars("Date", ["2024-03-15", "2024-03-22", "2024-03-28", "2024-04-05"]), "", "timestamp",
+        ["03-11T00", "03-18T00", "03-25T00", "04-01T00"], "seems to be the end", "--bar-time end"),
+    "bars: weeks in which the clocks change": Case(
+        bars("Date", days("2024-02-12", 7, 4, " 00:00:00-05:00") + days("2024-03-11", 7, 4, " 00:00:00-04:00")), "",
+        "lengthNs", [7 * 86400 * 10**9]),
+    "bars: days with a pause of a week": Case(bars("Date", [*days(DAY, 1, 3), "2024-03-14"]), "", "lengthNs",
+                                              [86400 * 10**9]),
     "bars: months on their last day": Case(
         bars("Date", MONTH_ENDS), "--bar-length 1mo", "lengthNs", [d * 86400 * 10**9 for d in (31, 29, 31, 30)],
         "--bar-time", "--bar-time end"),
@@ -172,7 +186,14 @@ CASES: dict[str, Case] = {
     "size: empty among filled ones": Case(sized("Price,Size", "10.5,{n}", 2) + f"\n{T[2]},A,10.5,", "", refusal="Size"),
 
     "price: a trade of 0": Case(
-        table("Time,Symbol,Price,Size", [f"{T[0]},A,0.00,0", f"{T[1]},A,0,5", f"{T[2]},A,2,1"]), "", "size", [5, 1]),
+        table("Time,Symbol,Price,Size", [f"{T[0]},A,0.00,0", f"{T[2]},A,2,1"]), "", "size", [1]),
+    **{f"price: a trade of {none} with a size": Case(
+        priced(187.5, none, 187.25), "", "price", [187.5, none], "seems to stand for none", "--map Price=price")
+       for none in (0, -1)},
+    "price: a spread": Case(priced(-1, 0, -0.25, 0.25), "", "price", [-1, 0]),
+    "price: power": Case(priced(42, 18, 0, -1, 35), "", "price", [42, 18, 0, -1]),
+    "price: oil that falls below 0 late": Case(table("Time,Symbol,Price,Size", (
+        f"{1709649000 + i},A,{(1800 - i) / 100},1" for i in range(2000))), "", "price", [18]),
     "price: a bar of 0": Case(table(f"Date,Symbol,{OHLC},Volume", [f"{DAY},A,0,0,0,11,0", f"2024-03-06,A,{BAR},0"]), "",
                               "open", [10]),
     "price: quotes of -1": Case(
@@ -196,6 +217,13 @@ CASES: dict[str, Case] = {
     "row: a broker's own word": Case(
         trades("Time,Trans Code", f"{T[0]},Buy", f"{T[1]},CDIV", f"{T[2]},Sell Short"), "", "timestamp", [":30", ":32"],
         "--only 'Trans Code=Buy,Sell Short'", "--only 'Trans Code=Buy,Sell Short'"),
+    "row: words that are no trades": Case(
+        trades("Time,Status", f"{T[0]},Filled", f"{T[1]},Cancelled", f"{T[2]},Inactive", f"{T[3]},Not Filled"), "",
+        "timestamp", [":30"], "its other values are Cancelled,Inactive,Not Filled", "--only Status=Filled"),
+    "row: sides that are no trades": Case(
+        trades("Time,Action", f"{T[0]},Buy", f"{T[1]},Buy Cancelled", f"{T[2]},Short Term Gain", f"{T[3]},Buy to Open"),
+        "", "timestamp", [":30", ":33"], "--only 'Action=Buy,Buy to Open' ", "--only 'Action=Buy,Buy to Open'"),
+    "row: a late bad one": Case(sized("Price,Size", "10.5,{n}") + f"\n{T[12]},A,x,1", "", refusal='"x"'),
     "row: only sides": Case(trades("Time,Action", f"{T[0]},Buy", f"{T[1]},Sell Short"), "", "size", SIZES[:2]),
     "row: --only names no column": Case(trades("Time", T[0]), "--only State=Done", refusal='no column "State"'),
     "row: ids like 1.0 and 1.1": Case(
@@ -227,6 +255,7 @@ TABLE_CASES: dict[str, Case] = {
                             ["T11:30", "T14:30"]),
     "bars: weeks on Friday in a format": Case(yahoo(days("2024-03-08", 7, 4)), "--symbol A", "timestamp", ["03-04T00"],
                                               "seem to be the end", "--bar-time end"),
+    "bars: weeks with a holiday in a format": Case(yahoo(HOLIDAY_WEEKS), "--symbol A", "lengthNs", [7 * 86400 * 10**9]),
     "bars: quarters in a format": Case(yahoo(["2024-01-01", "2024-04-01", "2024-07-01"]), "--symbol A", "lengthNs",
                                        [91 * 86400 * 10**9], "--bar-length", "--bar-length 3mo"),
     "size: Up and Down": Case(sized(f"{OHLC},Up,Down", BAR + ",{n},100"), "", "volume", [n + 100 for n in SIZES]),
@@ -241,6 +270,9 @@ TABLE_CASES: dict[str, Case] = {
         trades("Time,Side,Liquidity", f"{T[0]},buy,Maker", f"{T[1]},buy,Taker"), "", "aggressor", ["sell", "buy"]),
     "row: --only in a format": Case(table("exchange,symbol,timestamp,local_timestamp,id,side,price,amount", (
         f"x,{s},1709649000000000,1,7,buy,2,5" for s in "ABC")), "--only symbol=b,C", "symbol", ["B", "C"]),
+    "row: an id twice": Case(trades("Time,id", *(f"{T[i]},{i % 7}" for i in range(8))), "--source s",
+                             refusal="line 9: has the id of an earlier row"),
+    "row: a row twice": Case(table("Time,id,Symbol,Price,Size", [f"{T[0]},1,A,2,3"] * 2), "--source s", "size", [3, 3]),
     "source: BitMEX": Case("timestamp,symbol,side,size,price,tickDirection,trdMatchID,grossValue\n"
                            f"{DAY}D09:30:00.5,ETHUSD,Buy,1,3,PlusTick,7,3", "", "source", ["bitmex"]),
 }
@@ -278,6 +310,19 @@ def test_a_file_is_read_rightly_or_refused(tmp_path: Path, case: Case) -> None:
             assert saved.returncode == 4 and not again
         else:
             assert again[:3] == events[:3], saved.stderr
+
+
+@pytest.mark.parametrize("earlier, last, is_cut", [
+    (["1500,XNAS"] * 12, "1500,X", True), (["1500", "2000"], "1", True),
+    (["100", "1500"] * 6, "1", True), (["100", "250"], "5", False), (["1500", "7"] * 6, "1", False),
+    (["15000000"] * 200, "1500000", False), (["1500"] * 12, "0", False), (["1,Chicago"], "1,ARCA", False)])
+def test_a_last_row_without_a_line_end_is_cut_if_it_is_unlike_all_others(
+        tmp_path: Path, earlier: list[str], last: str, is_cut: bool) -> None:
+    (tmp_path / "file").write_text(table("Time,Symbol,Price,Size" + ",Venue" * ("," in earlier[0]), (
+        f"{1709649000 + i},A,10.5,{end}" for i, end in enumerate([*earlier, last]))))
+    done = dry_run(tmp_path, "")[0]
+    assert (done.returncode, "seems to be cut off" in done.stderr) == (4 * is_cut, is_cut), done.stderr
+    assert dry_run(tmp_path, "--take-last-row")[0].returncode == 0
 
 
 def test_rows_that_are_left_out_are_counted_and_a_pipe_does_not_wait_until_them(tmp_path: Path) -> None:

@@ -4,9 +4,11 @@
 #include "import/csv/csv_row.h"
 
 #include <assert.h>
+#include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "base/format_rest.h"
@@ -344,6 +346,23 @@ static bool is_skipped(const struct lines *l, const struct line *line)
            (l->in.is_skipped != NULL && l->in.is_skipped(l->in.skip_arg, line->text, line->bytes));
 }
 
+/* Many whole files lack their last line end, so only a row that is unlike all others counts as cut.
+ * One character less is usual, as in the volume of a day that is not over. */
+static void cut_judge(struct csv_row *r, bool is_ended)
+{
+    const struct csv_cell *last = &r->cell[r->cells - 1];
+    const bool is_number = isdigit((unsigned char)r->text[last->at]);
+    const unsigned missing_min = r->later_rows >= 10 ? 2 : is_number ? 3 : CSV_ROW_BYTES_MAX;
+
+    r->first_line = r->first_line ?: r->line_number;
+    if (r->cells == 1 || r->line_number == r->first_line)
+        return;
+    r->seems_cut = !is_ended && !last->quoted && last->bytes + missing_min <= r->last_bytes_min &&
+                   strcmp(r->text + last->at, "0") != 0;
+    r->last_bytes_min = r->later_rows > 0 ? MIN(r->last_bytes_min, last->bytes) : last->bytes;
+    r->later_rows++;
+}
+
 static int line_read(struct csv_row *r)
 {
     struct quotes q = { 0 };
@@ -381,6 +400,8 @@ static int line_read(struct csv_row *r)
     if (rc == 0 && r->lines.in.has_end_separator && r->cells > 1 &&
         r->cell[r->cells - 1].bytes == 0)
         r->cells--;
+    if (rc == 0)
+        cut_judge(r, line.ended);
     return rc < 0 ? rc : 1;
 }
 

@@ -43,6 +43,9 @@ struct csv_row {
     bool unended_last; /* the last row counts without an end of its line */
     bool keeps_cr;     /* in a row that ends with LF alone, CR before an inner LF is text */
     unsigned columns;  /* of a row; 0: not known */
+    bool seems_cut;    /* the row has no end of its line, and is shorter than those before it */
+    uint64_t first_line, later_rows; /* the first row may be a header */
+    unsigned last_bytes_min;         /* of the last cells of the later rows */
     /* Whether the cells are those of a row. NULL: no line is looked at by itself. */
     bool (*is_row)(void *context);
     void *context;

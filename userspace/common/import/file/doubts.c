@@ -18,7 +18,9 @@
  * load. Its sentence shows a value, and names the option for each plausible reading.
  */
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/decimal.h"
 #include "base/format_rest.h"
 #include "base/utf8.h"
 #include "import/csv/csv_header.h"
@@ -263,6 +265,31 @@ bool plan_is_said(const struct plan *p, const struct table_options *given,
 
     columns_find(&d);
     return doubts_is_said(&d, c);
+}
+
+double plan_price_floor(const struct plan *p, const struct table_options *given)
+{
+    struct doubts d = { .plan = p, .given = given };
+    double lowest = 0;
+
+    columns_find(&d);
+    const struct survey_column *c = doubts_column(&d, "price");
+
+    if (c == NULL || doubts_is_said(&d, c) || c->lowest < -1)
+        return 0;
+    for (unsigned i = 0; i < SURVEY_NUMBERS_MAX; i++) {
+        const double price = doubts_number(&d, c, i);
+        const int k = doubts_record_before(&d, i);
+        const double before = k >= 0 ? doubts_number(&d, c, (unsigned)k) : 0;
+
+        if (price == 0 || price == -1)
+            continue;
+        /* Spreads and power are negative, or move by a quarter from one trade to the next. */
+        if (price < 0 || (before > 0 && 4 * MIN(price, before) <= 3 * MAX(price, before)))
+            return 0;
+        lowest = lowest > 0 ? MIN(lowest, price) : price;
+    }
+    return lowest / 10 / (double)decimal_power(p->options.price_decimals);
 }
 
 bool plan_is_other_clock(const struct plan *p, const struct table_options *given,

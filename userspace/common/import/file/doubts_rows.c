@@ -33,6 +33,11 @@ static bool marks_quotes(const struct doubts *d, const struct survey_column *c)
 
 #define SIDE_WORDS " buy sell b s bought sold short cover bto btc sto stc trade "
 
+#define TRADE_WORDS                                                                                \
+    " t trade trades traded fill filled partial executed execution done complete completed "       \
+    "matched settled "
+#define VALUES_BYTES (SURVEY_WORDS_MAX * SURVEY_WORD_BYTES + 32)
+
 /* Does a column like Action have Buy or Sell in some rows, and a word for neither in others? */
 static bool has_other_actions(const struct survey_column *c)
 {
@@ -58,26 +63,32 @@ static bool has_open_orders(const struct survey_column *c)
     return false;
 }
 
-/* Writes the option --only with those values of the column that seem to mark trades. */
-static const char *only_put(char ret[PLAN_OPTION_BYTES], const struct doubts *d,
-                            const struct survey_column *c, bool is_flag)
+/* Is the word known to mean a trade? "Buy to Open" is, and "Buy Cancelled" is not. */
+static bool marks_trade(const struct survey_column *c, const char *word, bool is_flag)
 {
-    char values[SURVEY_WORDS_MAX * SURVEY_WORD_BYTES + 8] = "", *at = values;
-    const bool has_sides = (c->kinds & SURVEY_SIDE) != 0 && (c->kinds & SURVEY_BID_OR_ASK) == 0 &&
-                           !has_type_letters(c);
+    if (is_flag)
+        return word[strspn(word, "0.")] == '\0' ||
+               survey_is_among(word, " false f no n none null ");
+    if (column_name_has(word, SURVEY_NO_TRADE_WORDS SURVEY_BOOKING_WORDS "not pending gain "))
+        return false;
+    return column_name_has(word, TRADE_WORDS) ||
+           (!has_type_letters(c) && (c->kinds & SURVEY_BID_OR_ASK) == 0 &&
+            column_name_has(word, SIDE_WORDS));
+}
 
+/* Writes the option --only with those values of the column that mark trades, and the others. */
+static const char *only_put(char ret[PLAN_OPTION_BYTES], char others[VALUES_BYTES],
+                            const struct doubts *d, const struct survey_column *c, bool is_flag)
+{
+    char values[VALUES_BYTES] = "", *at = values, *other = others;
+
+    *others = '\0';
     for (unsigned i = 0; c->words <= SURVEY_WORDS_MAX && i < c->words; i++) {
-        const char *word = c->word[i];
-        const bool is_trade =
-            is_flag ? word[strspn(word, "0.")] == '\0' ||
-                          survey_is_among(word, " false f no n none null ")
-            : has_sides
-                ? column_name_has(word, SIDE_WORDS)
-                : !column_name_has(word, SURVEY_NO_TRADE_WORDS SURVEY_BOOKING_WORDS STATUS_WORDS
-                                   "bid ask offer b a q ");
-
-        if (is_trade && strchr(word, ',') == NULL)
-            at = stpcpy(stpcpy(at, at > values ? "," : ""), word);
+        if (marks_trade(c, c->word[i], is_flag) && strchr(c->word[i], ',') == NULL)
+            at = stpcpy(stpcpy(at, at > values ? "," : ""), c->word[i]);
+        else
+            other =
+                stpcpy(stpcpy(other, other > others ? "," : "; its other values are "), c->word[i]);
     }
     if (is_flag && c->has_true)
         at = stpcpy(at, at > values ? ",false" : "false");
@@ -107,19 +118,19 @@ static void no_trade_check(const struct doubts *d, const struct survey_column *c
         !column_name_has(
             c->name,
             " name description company issuer tif force duration validity fee currency asset ");
-    char only[PLAN_OPTION_BYTES];
+    char only[PLAN_OPTION_BYTES], others[VALUES_BYTES];
 
     if (marks_quotes(d, c))
         doubts_say(
             d,
             "%s marks rows as bids and asks, but they are read as trades: %s sends only the "
             "trades, --format with a mapping also the quotes, and %s says that all rows are trades",
-            SHOW(c), only_put(only, d, c, false), CONFIRM(d, c));
+            SHOW(c), only_put(only, others, d, c, false), CONFIRM(d, c));
     else if (is_flag || has_word)
         doubts_say(d,
                    "%s may mark rows that are cancelled, corrected or no trades: %s sends only the "
-                   "rows with these values, and %s says that all rows are trades",
-                   SHOW(c), only_put(only, d, c, is_flag), CONFIRM(d, c));
+                   "rows with these values, and %s says that all rows are trades%s",
+                   SHOW(c), only_put(only, others, d, c, is_flag), CONFIRM(d, c), others);
 }
 
 /* A trader's own fills have the trader's side, which is the aggressor's only if that was the

@@ -127,6 +127,9 @@ void plan_strays_find(const struct plan *p, const struct table_options *given,
 /* Has the user said what the column is? */
 bool plan_is_said(const struct plan *p, const struct table_options *given,
                   const struct survey_column *c);
+/* Returns a tenth of the lowest price of the first trades if they stay far from 0, so that 0 and -1
+ * stand for no price. Returns 0 if such prices may be real, or if the user has confirmed them. */
+double plan_price_floor(const struct plan *p, const struct table_options *given);
 /* Has this unused column times of day that are beyond doubt not those of the rows' dates? */
 bool plan_is_other_clock(const struct plan *p, const struct table_options *given,
                          const struct survey_column *c);

@@ -23,8 +23,9 @@
 struct gaps {
     uint64_t times; /* that could be read */
     uint64_t first_ns, last_ns, shortest_ns;
-    uint64_t divisor_ns;           /* the greatest common one */
-    uint64_t all, shortest;        /* how many gaps there are, and how many of shortest_ns */
+    uint64_t divisor_ns;    /* the greatest common one */
+    uint64_t all, shortest; /* how many gaps there are, and how many of shortest_ns */
+    uint64_t weeks;         /* how many of 6 to 8 days: a holiday moves the date of a weekly bar */
     uint64_t kept[TIMES_KEPT_MAX]; /* the first times */
 };
 
@@ -76,8 +77,12 @@ static void gaps_add(struct gaps *g, uint64_t ns)
 {
     uint64_t gap = ns > g->last_ns ? ns - g->last_ns : g->last_ns - ns;
 
+    /* Where the clocks change, whole days are an hour shorter or longer. */
+    if (gap > HOUR_NS && (gap % FORM_DAY_NS == HOUR_NS || gap % FORM_DAY_NS == 23 * HOUR_NS))
+        gap = (gap + HOUR_NS) / FORM_DAY_NS * FORM_DAY_NS;
     if (g->times > 0 && gap != 0) {
         g->all++;
+        g->weeks += gap % FORM_DAY_NS == 0 && gap >= 6 * FORM_DAY_NS && gap <= 8 * FORM_DAY_NS;
         if (gap < g->shortest_ns || g->shortest_ns == 0) {
             g->shortest_ns = gap;
             g->shortest = 0;
@@ -117,10 +122,13 @@ static struct gaps gaps_read(const struct plan *p, struct layout *l)
 /* Returns the shortest gap, if it is the most usual one too and divides the others, or else 0. */
 static uint64_t length_of(const struct plan *p, const struct gaps *g)
 {
-    if (p->options.day_is_time) /* weekends and holidays make gaps of up to five days */
-        return g->shortest_ns <= 5 * FORM_DAY_NS                                ? FORM_DAY_NS
-               : 2 * g->shortest >= g->all && g->shortest_ns == 7 * FORM_DAY_NS ? g->shortest_ns
-                                                                                : 0;
+    const bool is_never_daily = g->shortest_ns > 5 * FORM_DAY_NS; /* with weekends and holidays */
+
+    if (is_never_daily && 2 * g->weeks >= g->all &&
+        (p->options.day_is_time || g->weeks >= BARS_SEEN_MIN))
+        return 7 * FORM_DAY_NS;
+    if (p->options.day_is_time)
+        return is_never_daily ? 0 : FORM_DAY_NS;
     return g->shortest >= BARS_SEEN_MIN && 2 * g->shortest >= g->all &&
                    (g->divisor_ns == g->shortest_ns || 4 * g->shortest >= 3 * g->all)
                ? g->shortest_ns

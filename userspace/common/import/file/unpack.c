@@ -8,6 +8,7 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 #include <zstd_errors.h>
 
@@ -60,34 +61,88 @@ static enum unpack_kind kind_of(const uint8_t *at, size_t bytes)
 
 /* --- the file ------------------------------------------------------------------------------- */
 
-static int change_check(struct unpack *u)
+struct unpack_seen unpack_seen(const struct unpack *u)
+{
+    return (struct unpack_seen){ u->stat, u->offset, u->packed_bytes_max, u->packed_bytes,
+                                 XXH3_64bits_digest(u->digest) };
+}
+
+/* Fails unless the file still begins with the bytes that were seen. */
+static int change_check(struct unpack *u, struct unpack_seen seen)
 {
     struct stat now;
+    uint8_t piece[16384];
+    ssize_t n = 1;
 
-    if (!u->is_file || fstat(u->fd, &now) < 0 || !S_ISREG(now.st_mode))
+    if (!S_ISREG(seen.stat.st_mode) || seen.bytes_max == 0 || fstat(u->fd, &now) < 0 ||
+        (now.st_ino == seen.stat.st_ino && now.st_size == seen.stat.st_size &&
+         memcmp(&now.st_mtim, &seen.stat.st_mtim, sizeof now.st_mtim) == 0))
         return 0;
-    if (now.st_size == u->stat.st_size && now.st_mtim.tv_sec == u->stat.st_mtim.tv_sec &&
-        now.st_mtim.tv_nsec == u->stat.st_mtim.tv_nsec)
-        return 0;
-    return fail(u,
-                "has %s while it was read (%jd bytes before, %jd now); send it again when it is "
-                "complete, or follow it with tail -n +1 -f FILE | sluice send -",
-                now.st_size > u->stat.st_size ? "grown" : "changed", (intmax_t)u->stat.st_size,
-                (intmax_t)now.st_size);
+    XXH3_state_t *state = XXH3_createState();
+
+    if (XXH3_64bits_reset(state) != XXH_OK)
+        return fail(u, "cannot be read: %s", strerror(ENOMEM));
+    for (uint64_t at = 0; n > 0 && at < seen.bytes; at += (size_t)n) {
+        n = pread(u->fd, piece, MIN(sizeof piece, seen.bytes - at), seen.offset + (off_t)at);
+        XXH3_64bits_update(state, piece, (size_t)MAX(n, 0));
+    }
+    const bool is_intact = XXH3_64bits_digest(state) == seen.digest &&
+                           now.st_size >= seen.offset + (off_t)seen.bytes_max;
+
+    XXH3_freeState(state);
+    return is_intact ? 0 : fail(u, "has changed since it was first read; send it again");
+}
+
+/* Looks whether a plain text ends within a line. Binary files and UTF-16 have NULs, and JSON shows
+ * its end by a bracket. */
+static void last_line_look(struct unpack *u, bool has_writer)
+{
+    const size_t bytes = MIN(u->packed_bytes_max, RAW_BYTES);
+    const uint64_t from = u->packed_bytes_max - bytes;
+
+    if (bytes < 4 || pread(u->fd, u->raw, 4, u->offset) != 4 ||
+        kind_of(u->raw, 4) != UNPACK_PLAIN ||
+        pread(u->fd, u->raw, bytes, u->offset + (off_t)from) != (ssize_t)bytes)
+        return;
+    const uint8_t *end = memrchr(u->raw, '\n', bytes);
+
+    if (end == NULL || memchr(u->raw, '\0', bytes) || strchr("\r\n}]", u->raw[bytes - 1]))
+        return;
+    u->omits_last_line = has_writer;
+    if (has_writer)
+        u->packed_bytes_max = from + (size_t)(end + 1 - u->raw);
+    else
+        u->last_line = UNPACK_LAST_MAY_GROW;
+}
+
+/* Reads a further byte of the last line, if the file has got one since it was opened. */
+static ssize_t last_line_read(struct unpack *u, uint8_t *to)
+{
+    const ssize_t n = read(u->fd, to, 1);
+
+    if (n > 0) {
+        u->packed_bytes_max++;
+        u->last_line = *to == '\n' ? UNPACK_LAST_STAYS : UNPACK_LAST_GROWS;
+    }
+    return n;
 }
 
 static ssize_t file_read(struct unpack *u, void *to, size_t bytes)
 {
-    ssize_t n;
-
     if (u->is_file && bytes > u->packed_bytes_max - u->packed_bytes)
         bytes = u->packed_bytes_max - u->packed_bytes;
-    n = u->raw_ended ? 0 : read(u->fd, to, bytes);
+    const ssize_t n = u->raw_ended                                      ? 0
+                      : bytes == 0 && u->last_line != UNPACK_LAST_STAYS ? last_line_read(u, to)
+                                                                        : read(u->fd, to, bytes);
+
     if (n < 0)
         return fail(u, "cannot be read: %s", strerror(errno));
+    if (n == 0 && u->last_line == UNPACK_LAST_GROWS)
+        return fail(u, "has grown while it was read, but its last line has no end; send it again");
+    XXH3_64bits_update(u->digest, to, (size_t)n);
     u->packed_bytes += (size_t)n;
     u->raw_ended = n == 0;
-    return n > 0 ? n : change_check(u);
+    return n > 0 ? n : change_check(u, unpack_seen(u));
 }
 
 static size_t raw_left(const struct unpack *u) { return u->raw_end - u->raw_at; }
@@ -330,7 +385,9 @@ static int zip_directory_skip(struct unpack *u)
         u->raw_at++;
     if (rc > 0)
         rc = raw_need(u, 4);
-    return rc <= 0 ? rc : kind_of(u->raw + u->raw_at, 4) == UNPACK_ZIP ? 1 : change_check(u);
+    return rc <= 0                                        ? rc
+           : kind_of(u->raw + u->raw_at, 4) == UNPACK_ZIP ? 1
+                                                          : change_check(u, unpack_seen(u));
 }
 
 static int zip_header_read(struct unpack *u)
@@ -511,15 +568,25 @@ struct input unpack_input(struct unpack *u)
                            .is_whole = S_ISREG(u->stat.st_mode) || u->kind != UNPACK_PLAIN };
 }
 
-int unpack_init(struct unpack *u, int fd)
+int unpack_init(struct unpack *u, int fd, const struct unpack_seen *earlier, bool has_writer)
 {
-    const off_t at = lseek(fd, 0, SEEK_CUR);
+    const off_t at = earlier ? lseek(fd, earlier->offset, SEEK_SET) : lseek(fd, 0, SEEK_CUR);
 
-    *u = (struct unpack){ .fd = fd, .raw = malloc(RAW_BYTES), .head = malloc(UNPACK_HEAD_BYTES) };
-    if (u->raw == NULL || u->head == NULL || fstat(fd, &u->stat) < 0)
+    *u = (struct unpack){ .fd = fd,
+                          .offset = at,
+                          .digest = XXH3_createState(),
+                          .raw = malloc(RAW_BYTES),
+                          .head = malloc(UNPACK_HEAD_BYTES) };
+    if (u->raw == NULL || u->head == NULL || XXH3_64bits_reset(u->digest) != XXH_OK ||
+        fstat(fd, &u->stat) < 0)
         return fail(u, "cannot be read: %s", strerror(errno));
     u->is_file = S_ISREG(u->stat.st_mode) && at >= 0 && u->stat.st_size > at;
-    u->packed_bytes_max = u->is_file ? (uint64_t)(u->stat.st_size - at) : 0;
+    if (u->is_file)
+        u->packed_bytes_max = earlier ? earlier->bytes_max : (uint64_t)(u->stat.st_size - at);
+    if (earlier == NULL)
+        last_line_look(u, has_writer);
+    else if (change_check(u, *earlier) < 0)
+        return -EILSEQ;
     if (raw_need(u, 4) < 0)
         return -EILSEQ;
     u->kind = kind_of(u->raw, u->raw_end);
@@ -537,6 +604,8 @@ void unpack_fini(struct unpack *u)
     ZSTD_freeDStream(u->zstd);
     dbn_close(u->dbn);
     u->dbn = NULL;
+    XXH3_freeState(u->digest);
+    u->digest = NULL;
     free(u->raw);
     free(u->head);
     u->zstd = NULL;

@@ -15,6 +15,7 @@
 #define SLUICE_IMPORT_FILE_UNPACK_H
 
 #include <sys/stat.h>
+#include <xxhash.h>
 #include <zlib.h>
 #include <zstd.h>
 
@@ -26,10 +27,21 @@
 
 enum unpack_kind { UNPACK_PLAIN, UNPACK_GZIP, UNPACK_ZSTD, UNPACK_ZIP };
 
+/* What a reader has seen of a file, so that the next one reads the same bytes. */
+struct unpack_seen {
+    struct stat stat;
+    off_t offset;
+    uint64_t bytes_max, bytes, digest; /* the digest is of `bytes` */
+};
+
 struct unpack {
     int fd;           /* borrowed */
     struct stat stat; /* at the beginning */
     bool is_file;     /* with a size: only so many bytes are read */
+    off_t offset;     /* where they begin */
+    enum { UNPACK_LAST_STAYS, UNPACK_LAST_MAY_GROW, UNPACK_LAST_GROWS } last_line;
+    bool omits_last_line; /* its writer has not finished it */
+    XXH3_state_t *digest; /* of packed_bytes */
     enum unpack_kind kind;
     uint64_t packed_bytes, packed_bytes_max, plain_bytes; /* read, of a file in all, and given */
     char member[UNPACK_NAME_BYTES];                       /* "" unless it is in a zip archive */
@@ -52,8 +64,11 @@ struct unpack {
     } zip;
 };
 
-/* Reads the first bytes. unpack_fini() is due in any case. */
-int unpack_init(struct unpack *u, int fd);
+/* Reads the first bytes. unpack_fini() is due in any case. A file may grow meanwhile, but must not
+ * change otherwise. It is read as far as `earlier` says, unless that is NULL. If it has a writer, a
+ * last line without an end is left out. */
+int unpack_init(struct unpack *u, int fd, const struct unpack_seen *earlier, bool has_writer);
+struct unpack_seen unpack_seen(const struct unpack *u);
 void unpack_fini(struct unpack *u);
 /* Goes to the next member, or at first to the first one. Returns 1, 0 after the last, or an error.
  * The folders of an archive, and the files that systems hide in them, are no members. */

@@ -174,8 +174,8 @@ static const struct flag flags[] = {
       "the feed to send, if a capture has several: the ADDRESS:PORT of its\n"
       "lines, separated by commas. --dry-run lists them" },
     { "dry-run", NULL, FLAG_BOOL(dry_run),
-      "send nothing: show how the first rows are understood, and print a\n"
-      "mapping to start from" },
+      "send nothing: check all rows, show how the first ones are understood,\n"
+      "and print a mapping to start from" },
     { "restart", NULL, FLAG_BOOL(restart),
       "send the files from their beginning, whatever an earlier run has done" },
     { "replace", NULL, FLAG_BOOL(replaces, .in_full = true),

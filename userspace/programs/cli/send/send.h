@@ -47,6 +47,7 @@
 #include "cli/common/options.h"
 #include "cli/files/mapped_file.h"
 #include "cli/generate/generate.h"
+#include "cli/load/digest_map.h"
 #include "cli/print/histogram.h"
 #include "base/options/command_line.h"
 #include "import/csv/read_csv.h"
@@ -196,6 +197,7 @@ struct send_events {
     unsigned files;   /* that were opened */
     int fd;
     struct unpack unpack;
+    bool is_parquet;
     struct stat file_stat; /* as unpack.stat, but of a Parquet file itself, and not of its text */
     uint64_t bytes_before, bytes_all; /* of the earlier files; of all, or 0 with a pipe */
 
@@ -245,6 +247,8 @@ struct send_events {
     uint64_t members, footers, filtered; /* in the whole run */
     struct send_hidden *hidden;
     bool compares_all; /* send_hidden_check() wants every event, and not only bars */
+    struct digest_map own_ids, older_ids; /* the contents of the last rows, by their ids */
+    double price_floor;                   /* see plan_price_floor(); 0 after a trade below it */
     bool uuid_said, left_out_said;
     unsigned notices_said; /* enum csv_notice */
     struct zone
@@ -296,8 +300,9 @@ void send_files_rewind(struct send_events *e);
 bool send_files_have_pipe(const struct send_options *o);
 /* Can it be read only once? Standard input may also be a regular file. */
 bool send_file_is_pipe(const char *path);
-/* Notes the state of the open file. send_file_next() refuses it if it has changed by then. */
+/* Notes what was read of the open file. send_file_next() then gives only that, or refuses it. */
 void send_file_checked(struct send_events *e);
+uint64_t send_file_checked_bytes(const struct send_events *e, unsigned file);
 /* Of all files, before they are unpacked. */
 uint64_t send_files_bytes_read(const struct send_events *e);
 /* Closes the member, and opens a reader for the file's next one. Returns likewise. */
@@ -339,8 +344,8 @@ void send_trades_doubt(struct send_events *e, uint64_t ms);
 void send_hidden_begin(struct send_events *e);
 /* Compares the event that was read last with earlier ones. Returns as send_doubt(), or 0. */
 int send_hidden_check(struct send_events *e, const void *event, size_t bytes);
-/* May further rows of this member lead to that warning, judging by those so far? */
-bool send_hidden_is_watching(const struct send_events *e);
+/* Returns -EINVAL if an earlier row of the run has the event's id and other values, or else 0. */
+int send_id_check(struct send_events *e, const void *event, size_t bytes);
 
 /* --- send_midnight.c --- */
 /* Warns, once a run, if the batch's last event is a daily bar whose date queries cannot tell. */
@@ -413,6 +418,8 @@ int send_time_check(struct send_events *e, const uint8_t *event, size_t bytes);
 /* Returns -EINVAL for market data without a symbol in a member that expects symbols. Otherwise
  * it returns as they do. */
 int send_symbol_check(struct send_events *e, const uint8_t *event, size_t bytes);
+/* Returns -EINVAL for a trade whose price of 0 or -1 seems to stand for none, or else 0. */
+int send_price_check(struct send_events *e, const uint8_t *event, size_t bytes);
 /* Is it a file of BitMEX that was recognised as Bybit's, which has the same columns? */
 bool send_is_bitmex(const struct send_events *e);
 /* Warns once a run about a recognised file with a count of ticks beside a volume of 0. */

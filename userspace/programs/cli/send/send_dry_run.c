@@ -1,5 +1,5 @@
 /*
- * send_dry_run.c - shows how the first rows of each file are understood, and prints a mapping.
+ * send_dry_run.c - checks each file, shows how its first rows are understood, and prints a mapping.
  *
  * All but the mapping is written as comments, so the whole output is a file for --format.
  */
@@ -15,8 +15,8 @@
 #include "event/event_view.h"
 #include "import/csv/csv_header.h"
 
-#define EVENTS_SHOWN      5u
-#define ROWS_COMPARED_MAX 1000000u /* in all files, so that a dry run stays quick */
+#define EVENTS_SHOWN  5u
+#define PIPE_ROWS_MAX 1000000u /* a pipe may never end */
 
 static void comment_print(const char *before, const char *text, size_t bytes)
 {
@@ -76,44 +76,36 @@ static void event_print(const struct send_events *e, const struct send_batch *ba
     comment_print(where, text, n > 0 ? (size_t)n : 0);
 }
 
-/* Returns false if one of the first rows is bad. */
-static bool events_print(struct send_events *e, struct send_batch *batch)
+/* Prints the first rows, reads on as a load does, and returns false after a bad row or a doubt. It
+ * does not wait for the later rows of a pipe. */
+static bool events_check(struct send_events *e, struct send_batch *batch, uint64_t *events)
 {
+    const struct send_options *o = e->options;
     bool is_good = true;
     int rc = 1;
 
-    for (unsigned i = 0; i < EVENTS_SHOWN && (rc > 0 || rc == -EINVAL); i++) {
+    for (uint64_t i = 0; (rc > 0 || rc == -EINVAL) && !send_is_interrupted(); i++) {
+        if (i >= EVENTS_SHOWN && !is_good && !o->skip_bad)
+            break;
+        if (i >= EVENTS_SHOWN && ((o->count > 0 && *events >= o->count) || !send_events_ready(e) ||
+                                  (i == PIPE_ROWS_MAX && !e->unpack.is_file))) {
+            printf("# Rows after line %ju were not checked.\n", (uintmax_t)e->place);
+            if (e->is_planned && send_doubts_check(e) < 0)
+                return send_error(false, "%s: %s", e->name, e->error);
+            break;
+        }
         batch->n = batch->bytes = 0;
         rc = send_events_next(e, batch);
-        send_midnight_check(e->options, batch);
-        if (rc > 0)
+        if (rc == -EINVAL && e->capture != NULL && i >= EVENTS_SHOWN) /* it stops no load */
+            continue;
+        *events += rc > 0;
+        send_midnight_check(o, batch);
+        if (rc > 0 && i < EVENTS_SHOWN)
             event_print(e, batch);
         else if (rc < 0 && rc != -ECANCELED)
             is_good = send_error(false, "%s: %s", e->name, e->error);
     }
     return is_good;
-}
-
-/* Reads on, to find doubts beyond the first rows, and returns false if there is one. It does not
- * wait for a pipe. */
-static bool rest_compare(struct send_events *e, struct send_batch *batch, unsigned *compared)
-{
-    int rc = 1;
-
-    while ((e->is_planned || send_hidden_is_watching(e)) && (rc > 0 || rc == -EINVAL) &&
-           !send_is_interrupted()) {
-        if (*compared == ROWS_COMPARED_MAX || !send_events_ready(e)) {
-            printf("# Rows after line %ju were not checked.\n", (uintmax_t)e->place);
-            if (e->is_planned)
-                send_doubts_check(e);
-            break;
-        }
-        ++*compared;
-        batch->n = batch->bytes = 0;
-        rc = send_events_next(e, batch);
-        send_midnight_check(e->options, batch);
-    }
-    return !e->has_doubt || send_error(false, "%s: %s", e->name, e->error);
 }
 
 static void feeds_print(struct capture *c)
@@ -226,7 +218,7 @@ int send_dry_run(struct send_events *e)
 {
     struct send_batch *batch = cli_alloc(sizeof *batch);
     bool is_good = true, is_first = true;
-    unsigned compared = 0;
+    uint64_t events = 0;
     int rc;
 
     while (!send_is_interrupted() && (rc = send_file_next(e)) != 0) {
@@ -236,9 +228,7 @@ int send_dry_run(struct send_events *e)
             comment_print("", e->name, strlen(e->name));
             comment_print("", e->kind, strlen(e->kind));
             columns_print(e);
-            is_good &= rc > 0 && events_print(e, batch);
-            if (is_good)
-                is_good = rest_compare(e, batch, &compared);
+            is_good &= rc > 0 && events_check(e, batch, &events);
             if (e->capture != NULL)
                 feeds_print(e->capture);
             if (e->is_planned)

@@ -41,6 +41,8 @@ void send_events_close(struct send_events *e)
     free(e->plan);
     free(e->range);
     free(e->hidden);
+    digest_map_fini(&e->own_ids);
+    digest_map_fini(&e->older_ids);
     zone_close(e->namesake_zone);
     free(e->checked);
     send_kept_close(e->kept);
@@ -193,6 +195,12 @@ static bool is_cut(const struct send_events *e)
     return send_is_interrupted() && send_events_lines(e)->input_ended;
 }
 
+static bool last_row_is_cut(const struct send_events *e)
+{
+    return !e->is_json && (e->mapped ? &e->mapped->rows.row : &e->csv.row)->seems_cut &&
+           !e->options->table.unended_last;
+}
+
 /* Reads the next event that is to be sent into e->form, or by a mapping into the batch. Returns as
  * send_events_next(). */
 static int form_read(struct send_events *e, struct send_batch *batch)
@@ -218,6 +226,11 @@ static int form_read(struct send_events *e, struct send_batch *batch)
         if (e->is_planned && !e->is_checked && send_doubts_follow(e, rc) < 0)
             return -EILSEQ;
     } while (((rc > 0 || rc == -EINVAL) && e->place < from) || (rc == -EINVAL && footer_take(e)));
+    if (rc > 0 && last_row_is_cut(e))
+        return text_refuse(e->error, sizeof e->error,
+                           "line %ju: has no line end and stops short of all other rows, so the "
+                           "file seems to be cut off; --take-last-row says that it is whole",
+                           (uintmax_t)e->place);
     if (rc == 0 && e->place + 1 < from)
         return text_fail(e->error, sizeof(e->error), -ERANGE,
                          "has no line %llu: its last event is on line %llu",
@@ -368,6 +381,8 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
     const size_t bytes = batch->event_bytes[batch->n - 1];
 
     rc = e->capture == NULL ? send_symbol_check(e, event, bytes) : 0;
+    rc = rc ?: send_price_check(e, event, bytes);
+    rc = rc ?: send_id_check(e, event, bytes);
     if (rc == 0 && !e->is_checked && e->capture == NULL)
         rc = send_time_check(e, event, bytes);
     if (rc == 0 && !e->is_checked && (event[1] == sluice_v1_EventType_BAR || e->compares_all))

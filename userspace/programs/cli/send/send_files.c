@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -17,8 +18,8 @@
 #define refuse(e, ...) text_refuse((e)->error, sizeof((e)->error), __VA_ARGS__)
 
 struct checked_file {
-    struct stat stat; /* all 0 if the file was not checked */
-    off_t offset;     /* where its contents begin: standard input may have been read before */
+    struct stat stat; /* all 0 if the file was not checked; its size is what was checked */
+    struct unpack_seen seen;
 };
 
 static bool is_stdin(const char *path) { return strcmp(path, "-") == 0; }
@@ -231,6 +232,9 @@ int send_member_next(struct send_events *e)
                              ? plan_column(e->plan, "symbol") != NULL
                              : !e->csv.header.is_export && csv_header_has(&e->csv.header, "symbol");
     e->symbolless_line = 0;
+    e->price_floor = e->is_planned && !e->csv.header.is_export
+                         ? plan_price_floor(e->plan, &e->options->table)
+                         : 0;
     send_hidden_begin(e);
     return 1;
 }
@@ -266,16 +270,26 @@ uint64_t send_files_bytes_read(const struct send_events *e)
 
 void send_file_checked(struct send_events *e)
 {
-    const struct unpack *u = &e->unpack;
+    struct checked_file *c = &e->checked[e->files - 1];
 
-    e->checked[e->files - 1] =
-        (struct checked_file){ e->file_stat, u->stat.st_size - (off_t)u->packed_bytes_max };
+    *c = (struct checked_file){ e->file_stat, unpack_seen(&e->unpack) };
+    if (!e->is_parquet)
+        c->stat.st_size = c->seen.offset + (off_t)c->seen.bytes_max;
 }
 
-static bool is_unchanged(const struct stat *a, const struct stat *b)
+uint64_t send_file_checked_bytes(const struct send_events *e, unsigned file)
 {
-    return a->st_dev == b->st_dev && a->st_ino == b->st_ino && a->st_size == b->st_size &&
-           a->st_mtim.tv_sec == b->st_mtim.tv_sec && a->st_mtim.tv_nsec == b->st_mtim.tv_nsec;
+    return (uint64_t)e->checked[file].stat.st_size;
+}
+
+/* Has a program the file open for writing? The kernel then refuses a lease, but only its owner may
+ * ask for one. A writer that comes during the lease causes a signal, and SIGURG is ignored. */
+static bool has_writer(int fd)
+{
+    if (fcntl(fd, F_SETSIG, SIGURG) < 0 || fcntl(fd, F_SETLEASE, F_RDLCK) < 0)
+        return errno == EAGAIN;
+    (void)fcntl(fd, F_SETLEASE, F_UNLCK);
+    return false;
 }
 
 /* Puts a Parquet file's text in its place. Returns 1, 0 for other files, or an error. */
@@ -313,13 +327,16 @@ int send_file_next(struct send_events *e)
     send_stop_input(e->fd);
     const struct checked_file *checked = &e->checked[e->files - 1];
 
+    e->is_parquet = converted > 0;
     e->is_checked = S_ISREG(checked->stat.st_mode);
-    if (e->is_checked && lseek(e->fd, checked->offset, SEEK_SET) < 0)
-        return refuse(e, "%s", strerror(errno));
-    if (unpack_init(&e->unpack, e->fd) < 0)
+    if (unpack_init(&e->unpack, e->fd, e->is_checked ? &checked->seen : NULL,
+                    !e->options->table.unended_last && !is_stdin(e->path) && has_writer(e->fd)) < 0)
         return refuse(e, "%s", e->unpack.error);
-    e->file_stat = converted > 0 ? original : e->unpack.stat;
-    if (e->is_checked && !is_unchanged(&checked->stat, &e->file_stat))
-        return refuse(e, "has changed since it was checked; send it again when it is complete");
+    e->file_stat = e->is_checked ? checked->stat : e->is_parquet ? original : e->unpack.stat;
+    if (e->unpack.omits_last_line)
+        send_error(0,
+                   "%s: is still being written, so its unfinished last line is left for the next "
+                   "load; --take-last-row sends it",
+                   e->name);
     return 1;
 }

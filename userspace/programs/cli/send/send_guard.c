@@ -106,11 +106,10 @@ static void file_describe(struct guard *g, int fd)
     const char *path = o->files[g->file];
     sluice_v1_Load *load = &g->reading.load;
     char absolute[PATH_MAX];
-    struct stat st;
 
-    if (fd < 0 || fstat(fd, &st) < 0 || realpath(path, absolute) == NULL)
+    if (fd < 0 || realpath(path, absolute) == NULL)
         return;
-    load->bytes = (uint64_t)st.st_size;
+    load->bytes = send_file_checked_bytes(&g->run->events, g->file);
     load->file = parquet_is_file(fd) ? parquet_digest(fd)
                                      : digest_up_to(&(struct file_digest){ .fd = fd }, load->bytes);
     load->file += load->file != 0 ? selection_hash(o) : 0;

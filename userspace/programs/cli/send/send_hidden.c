@@ -5,7 +5,9 @@
  * with different values are a doubt, unless the second one only revises the first. Trades and
  * quotes often share a time. They are a doubt only if they also differ in a column such as Strike.
  *
- * Memory:  16 MiB, of which a short file touches little.
+ * It also finds different rows with one id, of which the node would refuse the second.
+ *
+ * Memory:  16 MiB, of which a short file touches little, and up to 40 MiB for ids.
  * Limits:  each bucket of the table keeps its newest rows, and the one with the lowest key. So it
  *          has nearly all of the last 50,000 rows, and an even sample of 131,072 older ones.
  */
@@ -19,9 +21,11 @@
 #include "base/text.h"
 #include "cli/common/cli.h"
 #include "import/file/column_names.h"
+#include "net/trades/known_rows.h"
 
 #define BUCKETS      131072u
 #define NEWEST       3u
+#define IDS_KEPT     (3u << 18) /* at least; so many fill a digest_map of 16 MiB */
 #define SUSPECTS_MAX TABLE_SYMBOL_PARTS_MAX
 
 struct row {
@@ -41,7 +45,7 @@ struct send_hidden {
     /* The member's columns that may tell instruments apart. The first `named` say so by their
      * names, and the others have texts. */
     unsigned suspect[SUSPECTS_MAX], suspects, named;
-    bool has_bars;
+    bool compares_ids;
     struct bucket bucket[BUCKETS];
 };
 
@@ -75,7 +79,11 @@ void send_hidden_begin(struct send_events *e)
     struct send_hidden *h = e->hidden;
 
     h->suspects = h->named = 0;
-    h->has_bars = false;
+    /* Computed ids differ. A feed's recording may repeat an event with other details. */
+    h->compares_ids =
+        !e->is_checked && e->unpack.is_file && e->capture == NULL && !e->options->skip_bad &&
+        !e->options->now &&
+        (e->is_planned ? plan_column(e->plan, "id") != NULL : !e->is_json || e->mapped == NULL);
     if (e->is_planned) {
         suspects_add(e, true);
         h->named = h->suspects;
@@ -84,9 +92,27 @@ void send_hidden_begin(struct send_events *e)
     e->compares_all = h->named > 0;
 }
 
-bool send_hidden_is_watching(const struct send_events *e)
+int send_id_check(struct send_events *e, const void *event, size_t bytes)
 {
-    return e->hidden->has_bars || e->compares_all;
+    struct row_fields f;
+
+    if (!e->hidden->compares_ids || !row_fields_read(&f, event, bytes) || f.id.n == 0)
+        return 0;
+    if (e->own_ids.n == IDS_KEPT) {
+        digest_map_fini(&e->older_ids);
+        e->older_ids = e->own_ids;
+        e->own_ids = (struct digest_map){ 0 };
+    }
+    const struct row_digest d = row_digest_make(&f);
+    const uint64_t *older = digest_map_find(&e->older_ids, d.name);
+    uint64_t *contents = digest_map_add(&e->own_ids, d.name);
+
+    *contents = *contents ?: older != NULL ? *older : d.contents;
+    return *contents == d.contents
+               ? 0
+               : text_refuse(e->error, sizeof e->error,
+                             "line %ju: has the id of an earlier row, but other values",
+                             (uintmax_t)e->place);
 }
 
 /* --- rows ----------------------------------------------------------------------------------- */
@@ -277,7 +303,6 @@ int send_hidden_check(struct send_events *e, const void *data, size_t bytes)
                       bar = wire_find(event, sluice_v1_Event_bar_tag);
     const struct row row = row_make(e, event, bar), *earlier = row_find_or_add(h, row);
 
-    h->has_bars |= wire_left(&bar) > 0;
     return earlier == NULL || earlier->values == row.values
                ? 0
                : rows_judge(e, earlier, &row, wire_find(event, sluice_v1_Event_symbol_tag));

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/decimal.h"
 #include "base/format_rest.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
@@ -254,6 +255,37 @@ int send_symbol_check(struct send_events *e, const uint8_t *event, size_t bytes)
                       "%s: line %" PRIu64 ": warning: this row has no symbol, so no query by "
                       "symbol finds it",
                       e->name, e->symbolless_line);
+}
+
+int send_price_check(struct send_events *e, const uint8_t *event, size_t bytes)
+{
+    uint64_t value[sluice_v1_Trade_size_tag + 1] = { 0 }, number;
+    char option[PLAN_OPTION_BYTES];
+    uint32_t field;
+
+    if (e->price_floor == 0 || e->capture != NULL)
+        return 0;
+    const struct wire trade = wire_find(wire_init(event, bytes), sluice_v1_Event_trade_tag);
+
+    for (struct wire w = trade;
+         wire_next_varint(&w, &field, &number) && field <= sluice_v1_Trade_size_tag;)
+        value[field] = number;
+    const double price = (double)wire_unzigzag(value[sluice_v1_Trade_price_tag]) /
+                         (double)decimal_power((unsigned)value[sluice_v1_Trade_price_scale_tag]);
+
+    if (price != 0 && price != -1) {
+        e->price_floor = price < e->price_floor ? 0 : e->price_floor;
+        return 0;
+    }
+    const struct wire cancels = wire_find(trade, sluice_v1_Trade_cancels_tag);
+
+    if (value[sluice_v1_Trade_size_tag] == 0 || wire_left(&cancels) > 0)
+        return 0;
+    return text_refuse(e->error, sizeof e->error,
+                       "line %" PRIu64 ": the price %.0f is far from the others, and seems to "
+                       "stand for none; %s says that it is real",
+                       e->place, price,
+                       plan_map_put(option, plan_column(e->plan, "price")->name, "price"));
 }
 
 /* People write EST for New York's time in any season, but a few vendors mean UTC-5 all year. */

@@ -40,6 +40,8 @@ static void layout_say(struct send_events *e)
 
     if (e->unpack.dbn != NULL)
         say(e, "DBN");
+    else if (e->is_parquet)
+        say(e, "Parquet");
     else if (e->is_json)
         say(e, e->input.list_depth > 0 ? "a JSON list within an object"
                : l->is_list            ? "a JSON list"

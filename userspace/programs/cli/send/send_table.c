@@ -59,8 +59,8 @@ const struct flag send_table_flags[] = {
     { "separator", "CHAR", FLAG_CALL_ALL(take),
       "\",\", \";\", \"|\" or tab; default: as in the header" },
     { "take-last-row", NULL, FLAG_CALL_ALL(take),
-      "from a pipe, also send a last row without a newline. By default that\n"
-      "row is only reported, because it may be truncated" },
+      "send a last row without a newline, even from a pipe, from a file that\n"
+      "is being written, or if the row seems to be truncated" },
     { .name = NULL },
 };
 
