@@ -169,7 +169,7 @@ FILES = {
     **dict.fromkeys(("trades.csv", "feed.csv", "trades/a.csv.gz"), "time,symbol,price,size\n<moment>,IBM,187.5,100\n"),
     "prod.yaml": "name: prod\nregions:\n  one:\n"
                  + "".join(f"    {n}: {{host: 127.0.0.{n}, zone: z{n}}}\n" for n in (1, 2, 3)),
-    "day.csv.gz": "id,type,timestamp,symbol,price,size\na,trade,<moment>,IBM,187.5,100\n",
+    "day.csv.gz": "id,type,timestamp,symbol,price,size\na,trade,<moment>,MSFT,187.5,100\n",
     "sluiced.log": "",
     "validation/index.py": HANDLER, "storage/lambda_function.py": HANDLER,
 }
