@@ -104,13 +104,13 @@ def shared_options(helps: dict[str, str]) -> dict[str, str]:
 
 
 def without_repeats(name: str, helps: dict[str, str]) -> str:
-    """Leaves out a command's list of subcommands, and the examples that its synopsis or a subcommand has, too."""
+    """Leaves out the list of subcommands, their examples, and the examples that only fill in the synopsis."""
     usage = re.sub(r"^Subcommands:\n(?:.+\n)+\nFor a subcommand's .*\n\n?", "", helps[name], flags=re.M)
-    known = {usage.partition("\n")[0]} | {line.strip() for sub in subcommands(helps[name])
-                                          for line in helps[f"{name} {sub}"].splitlines()}
+    known = {line for sub in subcommands(helps[name]) for line in helps[f"{name} {sub}"].splitlines(True)}
+    plain = re.compile(rf"  {name}( [a-z]+| \d+)?\n")
 
     def examples(block: re.Match[str]) -> str:
-        kept = "".join(line for line in block[1].splitlines(True) if line.strip() not in known)
+        kept = "".join(line for line in block[1].splitlines(True) if line not in known and not plain.fullmatch(line))
         return kept and f"Examples:\n{kept}{block[2]}"
 
     return re.sub(r"^Examples:\n((?:  .*\n)+)(\n?)", examples, usage, flags=re.M)

@@ -52,7 +52,7 @@ def test_load_and_replace(node: Node, tmp_path: Path) -> None:
     """a file is loaded, its saved mapping gives the same events, and a corrected file replaces one row"""
     run(section(FILES, "Load a CSV file"), tmp_path, node)
     assert "duplicates  3" in run(section(FILES, "Try a file first"), tmp_path, node)
-    assert "accepted    1" in run(section("docs/send/replace.md", "Replace a load"), tmp_path, node)
+    assert "accepted    1" in run(section("docs/send/withdraw.md", "Replace a load"), tmp_path, node)
 
 
 def test_withdraw(node: Node, tmp_path: Path) -> None:

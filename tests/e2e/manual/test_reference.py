@@ -58,6 +58,7 @@ def test_each_command_names_all_its_flags_and_the_page_has_all_its_help() -> Non
         flags = set(re.findall(f"^  ({OPTION.pattern})", usage, re.MULTILINE))
         assert flags - {"--help"} <= set(OPTION.findall(text)), name
         usage = re.sub(r"^(Subcommands:|For a subcommand's|Exit codes:).*\n(.+\n)*", "", usage, flags=re.MULTILINE)
+        usage = re.sub(rf"^  {name}( \w+){{0,2}}$", "", usage, flags=re.MULTILINE)  # an example of a synopsis
         assert {line.strip() for line in usage.splitlines()} - {"Common options:"} <= lines, name
 
 
