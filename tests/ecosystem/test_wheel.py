@@ -39,6 +39,7 @@ def shared():
         node = Node("secure-" + age, http__listen="127.0.0.1:%d" % free_port(), **SECURE, **keys)
         node.start()
         node.set("type.news", "64")
+        node.set("time.zone", "America/New_York")
         analysts[age] = Analyst([node], pki, age, age + "/bin/python")
 
 
