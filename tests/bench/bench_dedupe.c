@@ -83,7 +83,7 @@ static void make_run(int dirfd, uint64_t seq, uint64_t before, uint64_t n, struc
     struct run_info info = { .seq = seq,
                              .from = before / RUN_EVENTS,
                              .to = (before + n) / RUN_EVENTS };
-    int e = run_writer_start(&w, &r, dirfd, n, &info, NULL);
+    int e = run_writer_start(&w, &r, dirfd, n, &info);
 
     for (uint64_t k = 0; k < n && e == 0; k++) {
         struct entry x = stored_event(before, n, k);

@@ -206,15 +206,12 @@ def test_one(commit):
     expect_equal(node.verify()["digest"], expected["digest"], "the chain's end")
     if "answers" in expected:  # its indexes are read as they are, and not only made again
         node.cli("index", "verify", node.data)
-    had_runs = dedupe_versions(home)
     node.start()
     events = holds(node, expected)
     if "answers" in expected:
         expect_equal(answers_of(node), expected["answers"], "the answers to queries")
     known_again(node, events)
-    if had_runs:
-        wait_until(lambda: dedupe_versions(home) == {2}, "the dedupe index in the present format")
-        known_again(node, events)
+    expect(1 not in dedupe_versions(home), "a dedupe run of format 1 is left")
     settings = node.cli("config", "get").stdout.decode()
     for name, value in (("type.imbalance", "64"), ("skew.past_ms", "86400000"), ("source.192.0.2.66/32", "deny")):
         expect(any(line.split()[:2] == [name, value] for line in settings.splitlines()), name, "in", settings)

@@ -1,6 +1,6 @@
 /*
  * test_dedupe_untimed.c - events that release 0.1 has stored. Its index did not have their
- * timestamps, so neither do the runs that are made from it; the events are known all the same.
+ * timestamps, so neither do the runs that were made from it. A start rebuilds those from the log.
  */
 #include <stdarg.h>
 #include <stddef.h>
@@ -29,24 +29,22 @@ static void write_run(struct rig *g, unsigned every)
     struct run_info info = { .seq = 1, .from = 0, .to = g->index };
     struct manifest *m = calloc(1, sizeof *m);
     int dirfd = open(g->dir, O_RDONLY | O_DIRECTORY);
-    struct run_times times;
     struct run run = { .fd = -1 };
 
     assert_true(w != NULL && e != NULL && m != NULL && dirfd >= 0);
-    run_times_none(&times);
     for (uint64_t i = 0; i < g->count; i++) {
         const struct dedupe_rig_event *x = &g->log[i];
 
-        run_times_add(&times, x->timestamp_ns);
         e[i] = (struct entry){ .key = x->key,
                                .place = entry_place(x->place.index, x->place.slot),
                                .content = x->content,
                                .timestamp_ns = i % every == every - 1 ? x->timestamp_ns : 0 };
     }
     qsort(e, g->count, sizeof *e, compare);
-    assert_int_equal(run_writer_start(w, &run, dirfd, g->count, &info, &times), 0);
+    assert_int_equal(run_writer_start(w, &run, dirfd, g->count, &info), 0);
     for (uint64_t i = 0; i < g->count; i++)
         assert_int_equal(run_writer_add(w, &e[i]), 0);
+    run.times.untimed = g->count - g->count / every;
     assert_int_equal(run_writer_finish(w), 0);
     *m = (struct manifest){ .seq_next = 2, .count = 1 };
     m->run[0] = (struct manifest_run){ 1, 0, g->index, run.info.header_crc, 0 };
@@ -84,7 +82,7 @@ static void known(uint64_t table_keys, unsigned every)
                                     dedupe_rig_key(i), g.now_ns += 1000, i, { ++g.index, 0 } });
     write_run(&g, every);
     dedupe_rig_open(&g);
-    assert_int_equal(g.covered, EVENTS);
+    assert_int_equal(g.covered, 0);
     check(&g);
     for (uint64_t i = EVENTS; i < 3 * EVENTS; i++)
         assert_int_equal(dedupe_rig_admit_at(&g, dedupe_rig_key(i), g.now_ns += 1000, i),
@@ -92,6 +90,7 @@ static void known(uint64_t table_keys, unsigned every)
     dedupe_rig_settle(&g);
     check(&g);
     dedupe_rig_restart(&g);
+    assert_true(g.covered > 0); /* the new runs stay */
     check(&g);
     dedupe_rig_fini(&g);
 }
@@ -110,7 +109,7 @@ static void so_are_those_that_share_a_run_with_later_ones(void **state)
     known(EVENTS / 4, 3);
 }
 
-/* The log's beginning moves into the run. */
+/* The log was pruned, and begins within the run. */
 static void forgotten(unsigned every)
 {
     const uint64_t first = EVENTS / 2 + 1;
@@ -122,8 +121,9 @@ static void forgotten(unsigned every)
         dedupe_rig_remember(&g, (struct dedupe_rig_event){
                                     dedupe_rig_key(i), g.now_ns += 1000, i, { ++g.index, 0 } });
     write_run(&g, every);
+    g.config.log_first_index = first;
     dedupe_rig_open(&g);
-    dedupe_forget(g.d, first);
+    assert_int_equal(g.covered, first - 1);
     for (uint64_t i = 0; i < EVENTS; i++) {
         const struct dedupe_rig_event e = g.log[i];
         bool held = e.place.index >= first;

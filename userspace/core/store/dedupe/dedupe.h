@@ -224,13 +224,6 @@ int dedupe_do_work(struct dedupe *d); /* the more urgent of the two */
  * without a rest. */
 bool dedupe_merges_are_behind(const struct dedupe *d);
 
-/* True if there is a run of an earlier release, which does not know the times of its events. It has
- * these indexes of the log; none are left if *ret_from is above *ret_to. The owner of the log tells
- * the timestamp of every event in them, and then that it is done. *ret_from may grow meanwhile. */
-bool dedupe_untimed(struct dedupe *d, uint64_t *ret_from, uint64_t *ret_to);
-void dedupe_learn(struct dedupe *d, uint64_t timestamp_ns);
-void dedupe_learned(struct dedupe *d);
-
 /* --- C --- */
 
 /* Answers some of the questions, or reads a filter into memory. Returns DEDUPE_ANSWERED when

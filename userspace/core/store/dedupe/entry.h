@@ -5,8 +5,7 @@
  *
  * Little-endian. An event is known by its key and its timestamp. Entries are ordered by (lo, hi,
  * timestamp): lo is uniform, so it also says where to look, in the table and in a file. Indexes
- * start at 1, so a place of 0 marks an empty slot. A timestamp of 0 means unknown: the entry is
- * from a run of format 1.
+ * start at 1, so a place of 0 marks an empty slot.
  */
 #ifndef SLUICE_STORE_DEDUPE_ENTRY_H
 #define SLUICE_STORE_DEDUPE_ENTRY_H

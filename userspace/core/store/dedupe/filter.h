@@ -7,8 +7,7 @@
  * a filter over sorted keys is made from front to back and needs no memory while a file is written;
  * the bits come from hi. With 16 bits for each key, the filter wrongly reports about one absent key
  * in 800 as present. So a positive answer is always checked against the keys. Each page is checked
- * by its own CRC, so one page of a file can be asked without the others. In files of format 1 a
- * page has 64 blocks, and no CRC.
+ * by its own CRC, so one page of a file can be asked without the others.
  */
 #ifndef SLUICE_STORE_DEDUPE_FILTER_H
 #define SLUICE_STORE_DEDUPE_FILTER_H
@@ -18,11 +17,10 @@
 
 #include "store/dedupe/entry.h"
 
-#define FILTER_WORDS          8u
-#define FILTER_BITS_PER_KEY   16u
-#define FILTER_PAGE_BYTES     4096u
-#define FILTER_PAGE_BLOCKS    63u
-#define FILTER_PAGE_BLOCKS_V1 64u
+#define FILTER_WORDS        8u
+#define FILTER_BITS_PER_KEY 16u
+#define FILTER_PAGE_BYTES   4096u
+#define FILTER_PAGE_BLOCKS  63u
 
 struct filter_page {
     uint64_t block[FILTER_PAGE_BLOCKS][FILTER_WORDS];

@@ -26,7 +26,7 @@ static int flush_start(struct dedupe *d)
     f->bucket = f->replaced = 0;
     f->stash_at = 0;
     f->stashed = table_read_stash(&d->table, f->above, f->to, f->stash);
-    return run_job_start(d, &f->job, keys, f->above, f->to, NULL);
+    return run_job_start(d, &f->job, keys, f->above, f->to);
 }
 
 /* Entry i was forgotten, and the same event came again. */

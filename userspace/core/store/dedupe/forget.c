@@ -16,7 +16,7 @@ int forget_do_work(struct dedupe *d)
     int e = 0;
 
     /* The next run begins below `first` or in the archive, even after the last (manifest.h). */
-    while (n < s->count && run_is_free(s->run[n]) &&
+    while (n < s->count && !s->run[n]->busy &&
            (s->run[n]->info.to < first || s->run[n]->info.to <= archived))
         n++;
     if (n > 0)

@@ -10,7 +10,6 @@
  *   look_up.c  C: answers A; and the questions, which A hands over in two rings
  *   runs.c     the set of runs: B publishes it, and others keep theirs while they read
  *   open.c     opens what is on disk
- *   untimed.c  B: learns the times of runs of format 1
  *
  * From A to B: A says how far the log is committed, and from which index on it wants its events
  * written. B reads the events above `covered` and up to there from the table, where A does not
@@ -164,9 +163,7 @@ struct dedupe {
     _Atomic uint64_t floor_ns;
     _Atomic uint64_t written_bytes, written_first_bytes, repeated_n;
     uint64_t seq_next;
-    uint64_t tried;          /* a flush up to here found nothing to write */
-    uint64_t floor_known_ns; /* the latest event in the runs whose times are known */
-    struct run *untimed;     /* the run whose times are being learned */
+    uint64_t tried; /* a flush up to here found nothing to write */
     struct flush_job flush;
     struct merge_job merge[MERGE_JOBS];
     struct join_job join;
@@ -246,14 +243,11 @@ void runs_publish(struct dedupe *d, struct run_set *next);
 int runs_write_manifest(const struct dedupe *d, const struct run_set *s);
 
 /* Starts a new run for at most `keys` events of the log's indexes above `from`. */
-int run_job_start(struct dedupe *d, struct run_job *j, uint64_t keys, uint64_t from, uint64_t to,
-                  const struct run_times *times);
+int run_job_start(struct dedupe *d, struct run_job *j, uint64_t keys, uint64_t from, uint64_t to);
 void run_job_abort(struct dedupe *d, struct run_job *j);
 /* Puts the run in place of the n runs from `at` on, on disk and in memory. */
 int run_job_install(struct dedupe *d, struct run_job *j, uint32_t at, uint32_t n);
 
-/* True if nobody works on the run, and the times of its events are known. */
-bool run_is_free(struct run *r);
 /* True if the run will not be merged any more. */
 bool run_is_full(const struct dedupe *d, const struct run *r);
 /* Charges the merges for a new run: see dedupe_merges_are_behind(). */

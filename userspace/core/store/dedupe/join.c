@@ -30,7 +30,7 @@ static uint32_t join_pick(const struct dedupe *d, const struct run_set *s)
 
     if (s->count > MANIFEST_RUNS_MAX / 4 * 3) /* it would soon be ended for a merge */
         return 0;
-    for (uint32_t i = 0; i < s->count && s->run[i]->version > 1; i++) {
+    for (uint32_t i = 0; i < s->count; i++) {
         const struct run *r = s->run[i];
         const uint64_t keys = i > 0 && !r->joined ? r->info.count : 0;
 

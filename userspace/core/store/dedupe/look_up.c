@@ -118,7 +118,7 @@ struct group {
     uint32_t from, n;
     uint64_t first;        /* events below this index are forgotten */
     uint64_t since[GROUP]; /* the entries up to that index were searched before */
-    bool sure[GROUP];      /* found, and no better match is possible */
+    bool sure[GROUP];      /* found */
     bool here[GROUP];      /* may be in the run that is asked */
     struct filter_bits bits[GROUP];
     uint64_t reads;
@@ -149,28 +149,14 @@ static void group_begin(struct group *g, struct lookup *l, uint64_t first)
 
 static bool is_retry(const struct entry *e) { return e->content == LOOKUP_ANY_CONTENT; }
 
-static void found(struct group *g, uint32_t i, const struct entry *first, bool sure)
+static void found(struct group *g, uint32_t i, const struct entry *first)
 {
     struct lookup *l = g->lookup;
     struct entry *e = &l->entry[g->from + i];
 
     e->place = first->place;
-    g->sure[i] = sure;
+    g->sure[i] = true;
     l->verdict[g->from + i] = first->content == e->content ? DEDUPE_DUPLICATE : DEDUPE_CONFLICT;
-}
-
-/* If the timestamp of an entry is not known, it is the same event if it has the same bytes. If it
- * has other bytes, another run may still have the event. */
-static int find_untimed(struct dedupe *d, struct group *g, const struct run *r, uint32_t i)
-{
-    const struct entry *e = &g->lookup->entry[g->from + i];
-    struct entry first;
-    int found_it = run_find(r, e->key, 0, d->page, &first);
-
-    if (found_it > 0 && first.timestamp_ns == 0 && entry_index(&first) >= g->first &&
-        (e->place == 0 || first.content == e->content))
-        found(g, i, &first, first.content == e->content);
-    return found_it;
 }
 
 static int find_in_run(struct dedupe *d, struct group *g, const struct run *r, uint32_t i)
@@ -180,17 +166,13 @@ static int find_in_run(struct dedupe *d, struct group *g, const struct run *r, u
     int found_it;
 
     g->reads++;
-    if (r->version > 1) {
-        found_it = run_find(r, e->key, e->timestamp_ns, d->page, &first);
-        if (found_it < 0)
-            return found_it;
-        if (found_it > 0 && (first.timestamp_ns == e->timestamp_ns || is_retry(e)) &&
-            entry_index(&first) >= g->first) {
-            found(g, i, &first, true);
-            return 1;
-        }
-    }
-    return r->version == 1 || r->times.untimed > 0 ? find_untimed(d, g, r, i) : 0;
+    found_it = run_find(r, e->key, e->timestamp_ns, d->page, &first);
+    if (found_it <= 0)
+        return found_it;
+    if ((first.timestamp_ns != e->timestamp_ns && !is_retry(e)) || entry_index(&first) < g->first)
+        return 0;
+    found(g, i, &first);
+    return 1;
 }
 
 /* Finds out which events of the group may be in the run, by its filter in memory. */
@@ -227,15 +209,14 @@ static int ask_file(struct dedupe *d, struct group *g, const struct run *r)
 static int ask_run(struct dedupe *d, struct group *g, const struct run *r)
 {
     const uint64_t *filter = atomic_load_explicit(&r->filter, memory_order_relaxed);
-    bool timed = atomic_load_explicit(&r->timed, memory_order_acquire), any = false;
+    bool any = false;
     const struct entry *e = &g->lookup->entry[g->from];
     int error = 0;
 
     for (uint32_t i = 0; i < g->n; i++) {
-        g->here[i] =
-            !g->sure[i] && r->info.to > g->since[i] && r->info.last >= g->first &&
-            (!timed || (is_retry(&e[i]) ? r->times.last_ns >= e[i].timestamp_ns
-                                        : run_times_may_have(&r->times, e[i].timestamp_ns)));
+        g->here[i] = !g->sure[i] && r->info.to > g->since[i] && r->info.last >= g->first &&
+                     (is_retry(&e[i]) ? r->times.last_ns >= e[i].timestamp_ns
+                                      : run_times_may_have(&r->times, e[i].timestamp_ns));
         any = any || g->here[i];
     }
     if (any && filter != NULL)
@@ -274,7 +255,7 @@ static int ask_archive(struct dedupe *d, struct group *g, uint64_t last)
         r = r == -EREMOTEIO ? 0 : r;
 #endif
         if (r > 0 || r == -ENOMEDIUM) {
-            found(g, i, &first, true);
+            found(g, i, &first);
             if (r < 0)
                 g->lookup->verdict[g->from + i] = DEDUPE_UNKNOWN;
             has_read = true;

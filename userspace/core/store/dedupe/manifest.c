@@ -6,8 +6,7 @@
  *   | CRC32C of all before, 4 |
  *
  * The zeros fill the last page of 4 KiB. As long as nothing was forgotten, the two indexes are zero
- * as well, which is how earlier releases write them. Format 1 is the same, in one page, with 24
- * runs at most.
+ * as well. A file of format 1 counts as damaged, so the index is rebuilt from the log.
  */
 #include "store/dedupe/manifest.h"
 
@@ -42,7 +41,7 @@ struct tail {
     uint32_t crc;
 } __attribute__((packed));
 _Static_assert(sizeof(struct tail) == 20, "stored");
-/* Earlier releases have only the CRC there. The number of pages is the same. */
+/* Files of earlier releases have only the CRC there. The number of pages is the same. */
 _Static_assert(offsetof(struct file, manifest.run) % sizeof(struct manifest_run) == 8,
                "24 bytes are always left in the last page");
 
@@ -87,7 +86,7 @@ int manifest_read(int dirfd, struct manifest *ret)
     if (fd < 0)
         return -errno;
     e = file_read(fd, &f, MANIFEST_PAGE, 0);
-    if (e == 0 && (f.magic != MANIFEST_MAGIC || f.version < 1 || f.version > MANIFEST_VERSION ||
+    if (e == 0 && (f.magic != MANIFEST_MAGIC || f.version != MANIFEST_VERSION ||
                    f.manifest.count > MANIFEST_RUNS_MAX))
         e = -EILSEQ;
     bytes = e == 0 ? file_bytes(f.manifest.count) : 0;

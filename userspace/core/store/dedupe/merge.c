@@ -13,8 +13,6 @@
  * grown fourfold. If merges still fall behind, the cheapest neighbours are merged near
  * MANIFEST_RUNS_MAX, of any level.
  *
- * A run of format 1 is written anew as soon as the times of its events are known.
- *
  * A merge leaves out forgotten events. Runs that have no others are removed by forget.c.
  * The oldest run is written anew without its archived events when those are a quarter of its range,
  * and an eighth of the range of all runs.
@@ -50,8 +48,6 @@ bool run_is_full(const struct dedupe *d, const struct run *r)
     return r->info.count * MERGE_INPUTS_MIN > d->run_keys_max;
 }
 
-bool run_is_free(struct run *r) { return !r->busy && atomic_load(&r->timed); }
-
 /* Finds neighbours from `at` on that are free and not above level. Returns how many there are up to
  * the last one of exactly that level, or 0 if they are too few, or wait for more. */
 static uint32_t merge_window(const struct dedupe *d, const struct run_set *s, uint32_t at,
@@ -67,7 +63,7 @@ static uint32_t merge_window(const struct dedupe *d, const struct run_set *s, ui
         uint32_t l = level_of(d, s->run[i]);
 
         keys += s->run[i]->info.count;
-        if (!run_is_free(s->run[i]) || l > level || keys > keys_max)
+        if (s->run[i]->busy || l > level || keys > keys_max)
             break;
         if (s->run[i]->joined != oldest->joined) /* a pass would count some pairs again */
             break;
@@ -93,7 +89,7 @@ static uint32_t merge_pair(const struct run_set *s, uint32_t from, uint32_t *ret
     for (uint32_t i = from; i + 1 < s->count; i++) {
         uint64_t keys = s->run[i]->info.count + s->run[i + 1]->info.count;
 
-        if (run_is_free(s->run[i]) && run_is_free(s->run[i + 1]) && keys < least) {
+        if (!s->run[i]->busy && !s->run[i + 1]->busy && keys < least) {
             least = keys;
             *ret_at = i;
         }
@@ -115,7 +111,7 @@ static bool is_much_archived(const struct dedupe *d, struct run *r)
 {
     uint64_t archived = archived_before(d, r, r->info.last) - r->info.from;
 
-    return run_is_free(r) && archived > 0 && archived >= (r->info.to - r->info.from) / 4 &&
+    return !r->busy && archived > 0 && archived >= (r->info.to - r->info.from) / 4 &&
            archived >= (d->runs->covered - r->info.from) / 8;
 }
 
@@ -154,11 +150,9 @@ static uint32_t merge_pick(const struct dedupe *d, const struct run_set *s, bool
 
     if (n > 0)
         return n;
-    for (uint32_t at = from; at < s->count; at++) {
-        *ret_at = at;
-        if ((s->run[at]->version == 1 && run_is_free(s->run[at])) ||
-            (at == 0 && is_much_archived(d, s->run[0])))
-            return 1;
+    if (from == 0 && s->count > 0 && is_much_archived(d, s->run[0])) {
+        *ret_at = 0;
+        return 1;
     }
     /* A large merge starts only alone, so that the other jobs stay free for new runs. */
     if (!idle)
@@ -188,20 +182,16 @@ static void merge_abort(struct dedupe *d, struct merge_job *m)
 
 static int merge_start(struct dedupe *d, struct merge_job *m, uint32_t at, uint32_t n)
 {
-    struct run_times times;
     uint64_t last = 0, from = d->runs->run[at]->info.from;
     int r;
 
     m->inputs = n;
     m->keys = 0;
-    run_times_none(&times);
     for (uint32_t i = 0; i < n; i++) {
         const struct run *input = m->input[i] = d->runs->run[at + i];
 
         m->keys += input->info.count;
         last = input->info.last > last ? input->info.last : last;
-        if (input->times.untimed > 0) /* the writer learns the others from their entries */
-            run_times_join(&times, &input->times);
     }
     /* There is no run without an entry, so at least the latest one stays. */
     m->first = atomic_load_explicit(&d->first, memory_order_acquire);
@@ -217,7 +207,7 @@ static int merge_start(struct dedupe *d, struct merge_job *m, uint32_t at, uint3
     m->cursor = runs_new_cursors(d, n);
     if (m->cursor == NULL)
         return -ENOMEM;
-    r = run_job_start(d, &m->job, m->keys, from, m->input[n - 1]->info.to, &times);
+    r = run_job_start(d, &m->job, m->keys, from, m->input[n - 1]->info.to);
     if (r < 0) {
         merge_release(d, m);
         return r;
@@ -256,9 +246,7 @@ void dedupe_tell_repeated(struct dedupe *d, const struct entry *a, const struct 
                     (struct dedupe_place){ entry_index(again), entry_slot(again) });
 }
 
-/* Adds the least entry and moves its cursor. A run of format 1 may have ended within an entry of
- * the log; then an event comes twice, also from the run that has the whole entry. Returns 0 at the
- * end. */
+/* Adds the least entry and moves its cursor. Returns 0 at the end. */
 static int merge_one(struct dedupe *d, struct merge_job *m)
 {
     const uint32_t of = tournament_winner(&m->tournament);
@@ -269,8 +257,7 @@ static int merge_one(struct dedupe *d, struct merge_job *m)
     if (least->ended)
         return 0;
     if (entry_index(&least->entry) >= m->first &&
-        (before->place == 0 || !key_equal(&before->key, &least->entry.key) ||
-         (before->place != least->entry.place && entry_compare(before, &least->entry) != 0))) {
+        (before->place == 0 || entry_compare(before, &least->entry) != 0)) {
         if (before->place != 0 && key_equal(&before->key, &least->entry.key) &&
             of != m->before_of && !m->input[of > m->before_of ? of : m->before_of]->joined)
             dedupe_tell_repeated(d, before, &least->entry);

@@ -212,7 +212,7 @@ static int load_run(struct dedupe *d, const struct run *r)
 }
 
 /* Fills the table from the newest runs. If one is damaged, the next reader reports that. No event
- * that is missing in the table, or there without its timestamp, was later than floor_ns. */
+ * that is missing in the table was later than floor_ns. */
 static int load_newest(struct dedupe *d)
 {
     const struct run_set *s = d->runs;
@@ -221,29 +221,21 @@ static int load_newest(struct dedupe *d)
 #else
     const uint32_t newest = runs_newest(d, s);
 #endif
-    uint64_t keys = 0;
-    bool timed = true;
+    uint64_t keys = 0, floor_ns = 0;
     int e = 0;
 
     for (uint32_t i = s->count; i-- > 0;) {
         const struct run *r = s->run[i];
-        bool loaded = i >= newest && e == 0 && r->version > 1 &&
-                      keys + r->info.count <= LOAD_TIMES * d->unwritten_max;
+        bool loaded =
+            i >= newest && e == 0 && keys + r->info.count <= LOAD_TIMES * d->unwritten_max;
 
         keys += r->info.count;
         if (loaded)
             e = load_run(d, r);
-#ifdef PLANT_DEDUPE_UNTIMED_LOST
-        if (loaded)
-            continue;
-#endif
-        if (loaded && e == 0 && r->times.untimed == 0)
-            continue;
-        timed = timed && atomic_load(&r->timed);
-        if (r->times.last_ns > d->floor_known_ns)
-            d->floor_known_ns = r->times.last_ns;
+        if (!loaded || e < 0)
+            floor_ns = MAX(floor_ns, r->times.last_ns);
     }
-    atomic_store(&d->floor_ns, timed ? d->floor_known_ns : UINT64_MAX);
+    atomic_store(&d->floor_ns, floor_ns);
     d->unseen = runs_before(s);
     atomic_store(&d->late_before_ns, dedupe_floor_ns(d) > d->table.dropped_ns
                                          ? dedupe_floor_ns(d)

@@ -13,9 +13,8 @@
  * which page it is, so one that was written to the wrong place is found. The filter precedes the
  * entries because its size is known first, and both are written from front to back (filter.h).
  *
- * Format 1, which is read, too: entries of 32 bytes, without a timestamp, 127 a page, which ends
- * with seq, 8 | page number, 8 | entries, 4 | zeros, 8 | CRC32C, 4; a filter without CRCs in its
- * pages, under one CRC; and no struct run_times in the header.
+ * Runs without timestamps are refused like damaged ones, and so are rebuilt from the log: those of
+ * format 1, and those that were converted from it, whose header has run_times.untimed.
  *
  * To find a key: the directory says which entries share its upper 12 bits, and the next bits say
  * about how far among them it is. The error of that guess is about half the square root of their
@@ -39,16 +38,12 @@ _Static_assert(CURSOR_AHEAD_PAGES % RUN_CURSOR_PAGES == 0, "reads meet it");
 
 uint64_t run_pages(const struct run *r)
 {
-    uint64_t entries = run_page_entries(r);
-
-    return (r->info.count + entries - 1) / entries;
+    return (r->info.count + RUN_PAGE_ENTRIES - 1) / RUN_PAGE_ENTRIES;
 }
 
 uint64_t run_filter_bytes(const struct run *r)
 {
-    uint64_t blocks = r->version == 1 ? FILTER_PAGE_BLOCKS_V1 : FILTER_PAGE_BLOCKS;
-
-    return r->info.filter_blocks / blocks * FILTER_PAGE_BYTES;
+    return r->info.filter_blocks / FILTER_PAGE_BLOCKS * FILTER_PAGE_BYTES;
 }
 
 uint64_t run_file_bytes(const struct run *r)
@@ -70,29 +65,15 @@ void run_times_add(struct run_times *t, uint64_t timestamp_ns)
 {
     uint64_t bit = timestamp_ns >> RUN_TIME_SHIFT;
 
-    if (timestamp_ns == 0) {
-        t->untimed++;
-        return;
-    }
     t->first_ns = timestamp_ns < t->first_ns ? timestamp_ns : t->first_ns;
     t->last_ns = timestamp_ns > t->last_ns ? timestamp_ns : t->last_ns;
     t->bits[bit / 64 % RUN_TIME_WORDS] |= 1ull << bit % 64;
-}
-
-void run_times_join(struct run_times *t, const struct run_times *other)
-{
-    t->first_ns = other->first_ns < t->first_ns ? other->first_ns : t->first_ns;
-    t->last_ns = other->last_ns > t->last_ns ? other->last_ns : t->last_ns;
-    for (unsigned i = 0; i < RUN_TIME_WORDS; i++)
-        t->bits[i] |= other->bits[i];
 }
 
 bool run_times_may_have(const struct run_times *t, uint64_t timestamp_ns)
 {
     uint64_t bit = timestamp_ns >> RUN_TIME_SHIFT;
 
-    if (timestamp_ns == 0)
-        return t->untimed > 0;
     return timestamp_ns >= t->first_ns && timestamp_ns <= t->last_ns &&
            (t->bits[bit / 64 % RUN_TIME_WORDS] >> bit % 64 & 1) != 0;
 }
@@ -103,13 +84,16 @@ bool run_times_may_have(const struct run_times *t, uint64_t timestamp_ns)
 static bool header_is_sound(const struct run_header *h, uint64_t seq)
 {
     const struct run_info *i = &h->info;
-    uint64_t page_blocks = h->version == 1 ? FILTER_PAGE_BLOCKS_V1 : FILTER_PAGE_BLOCKS;
 
-    return h->magic == RUN_MAGIC && h->version >= 1 && h->version <= RUN_VERSION && h->zero == 0 &&
+#ifndef PLANT_DEDUPE_UNTIMED_LOST
+    if (h->times.untimed > 0)
+        return false;
+#endif
+    return h->magic == RUN_MAGIC && h->version == RUN_VERSION && h->zero == 0 &&
            h->crc == crc32c(0, h, RUN_CRC_OFFSET) && i->header_crc == 0 && i->seq == seq &&
            i->count > 0 && i->count <= RUN_COUNT_MAX && i->from <= i->to &&
            i->to <= ENTRY_INDEX_MAX && i->last <= ENTRY_INDEX_MAX && i->filter_blocks > 0 &&
-           i->filter_blocks % page_blocks == 0 && i->filter_blocks <= RUN_COUNT_MAX;
+           i->filter_blocks % FILTER_PAGE_BLOCKS == 0 && i->filter_blocks <= RUN_COUNT_MAX;
 }
 
 static bool directory_is_sound(const struct run *r)
@@ -142,11 +126,7 @@ int run_open(struct run *r, int dirfd, uint64_t seq)
         goto fail;
     r->info = h.info;
     r->info.header_crc = h.crc;
-    r->version = h.version;
     r->times = h.times;
-    if (h.version == 1)
-        run_times_none(&r->times);
-    atomic_store(&r->timed, h.version > 1);
     if ((uint64_t)st.st_size != run_file_bytes(r))
         goto fail;
     e = file_read(r->fd, r->directory, RUN_DIRECTORY_BYTES, RUN_PAGE_BYTES);
@@ -189,8 +169,6 @@ int run_read_filter(const struct run *r, void *ret)
 
     if (e < 0)
         return e;
-    if (r->version == 1)
-        return crc32c(0, ret, bytes) == r->info.filter_crc ? 0 : -EILSEQ;
     for (uint64_t i = 0; i < bytes / FILTER_PAGE_BYTES; i++) {
         if (!filter_page_is_sound(r, &p[i], i))
             return -EILSEQ;
@@ -206,8 +184,6 @@ int run_may_have(const struct run *r, struct key128 key, void *page)
     const struct filter_page *p = page;
     int e;
 
-    if (r->version == 1)
-        return 1;
     e = file_read(r->fd, page, FILTER_PAGE_BYTES, RUN_FILTER_OFFSET + want * FILTER_PAGE_BYTES);
     if (e < 0)
         return e;
@@ -221,33 +197,23 @@ int run_may_have(const struct run *r, struct key128 key, void *page)
 
 static uint32_t page_entries(const struct run *r, uint64_t page)
 {
-    uint64_t left = r->info.count - page * run_page_entries(r);
+    uint64_t left = r->info.count - page * RUN_PAGE_ENTRIES;
 
-    return left < run_page_entries(r) ? (uint32_t)left : run_page_entries(r);
+    return left < RUN_PAGE_ENTRIES ? (uint32_t)left : RUN_PAGE_ENTRIES;
 }
 
 static bool page_is_sound(const struct run *r, uint64_t number, const void *page)
 {
-    const struct run_page_v1 *old = page;
     const struct run_page *p = page;
-    uint32_t crc = crc32c(0, page, RUN_CRC_OFFSET);
 
-    if (r->version == 1)
-        return old->crc == crc && old->seq == r->info.seq && old->page == number &&
-               old->count == page_entries(r, number);
-    return p->crc == crc && p->seq == r->info.seq && p->page == number &&
-           p->count == page_entries(r, number);
+    return p->crc == crc32c(0, page, RUN_CRC_OFFSET) && p->seq == r->info.seq &&
+           p->page == number && p->count == page_entries(r, number);
 }
 
 static uint32_t page_crc(const void *page) { return ((const struct run_page *)page)->crc; }
-_Static_assert(offsetof(struct run_page, crc) == offsetof(struct run_page_v1, crc), "as there");
 
-static struct entry page_entry(const struct run *r, const void *page, uint32_t i)
+static struct entry page_entry(const void *page, uint32_t i)
 {
-    const struct run_entry_v1 *old = &((const struct run_page_v1 *)page)->entry[i];
-
-    if (r->version == 1)
-        return (struct entry){ old->key, old->place, old->content, 0 };
     return ((const struct run_page *)page)->entry[i];
 }
 
@@ -269,21 +235,20 @@ static int page_read(const struct run *r, uint64_t number, void *page)
  */
 
 /* The first entry of the page that is not before `want`, which the page has. */
-static struct entry page_find(const struct run *r, const void *page, uint32_t count,
-                              const struct entry *want)
+static struct entry page_find(const void *page, uint32_t count, const struct entry *want)
 {
     uint32_t low = 0, high = count - 1;
 
     while (low < high) {
         uint32_t mid = (low + high) / 2;
-        struct entry e = page_entry(r, page, mid);
+        struct entry e = page_entry(page, mid);
 
         if (entry_compare(&e, want) < 0)
             low = mid + 1;
         else
             high = mid;
     }
-    return page_entry(r, page, low);
+    return page_entry(page, low);
 }
 
 /* Where key would be, judged from entry number `near` that has the key `at`. */
@@ -312,7 +277,7 @@ int run_find(const struct run *r, struct key128 key, uint64_t timestamp_ns, void
 {
     const struct entry want = { .key = key, .timestamp_ns = timestamp_ns };
     uint64_t b = key.lo >> 52, first = r->directory[b], end = r->directory[b + 1];
-    uint64_t guess = guess_first(r, key), entries = run_page_entries(r), low, high, at;
+    uint64_t guess = guess_first(r, key), entries = RUN_PAGE_ENTRIES, low, high, at;
     int found = 0, e;
 
     if (first == end)
@@ -330,8 +295,8 @@ int run_find(const struct run *r, struct key128 key, uint64_t timestamp_ns, void
         if (e < 0)
             return e;
         count = page_entries(r, at);
-        head = page_entry(r, page, 0);
-        tail = page_entry(r, page, count - 1);
+        head = page_entry(page, 0);
+        tail = page_entry(page, count - 1);
         if (entry_compare(&want, &head) < 0 && at > low) {
             *ret = head; /* unless the page before has one that is closer */
             found = key_equal(&head.key, &key);
@@ -343,7 +308,7 @@ int run_find(const struct run *r, struct key128 key, uint64_t timestamp_ns, void
             low = at + 1;
             guess = guess_from(&r->info, key, at * entries + count - 1, tail.key);
         } else {
-            *ret = page_find(r, page, count, &want);
+            *ret = page_find(page, count, &want);
             return key_equal(&ret->key, &key);
         }
     }
@@ -364,9 +329,8 @@ int run_find_held(const struct run *r, struct key128 key, uint64_t first_index, 
 void run_expect(const struct run *r, struct key128 key, bool filter)
 {
     uint64_t block = filter_block(key, r->info.filter_blocks);
-    uint64_t at = filter && r->version > 1
-                      ? RUN_FILTER_OFFSET + block / FILTER_PAGE_BLOCKS * FILTER_PAGE_BYTES
-                      : page_offset(r, guess_first(r, key) / run_page_entries(r));
+    uint64_t at = filter ? RUN_FILTER_OFFSET + block / FILTER_PAGE_BLOCKS * FILTER_PAGE_BYTES
+                         : page_offset(r, guess_first(r, key) / RUN_PAGE_ENTRIES);
 
     (void)posix_fadvise(r->fd, (off_t)at, RUN_PAGE_BYTES, POSIX_FADV_WILLNEED);
 }
@@ -452,7 +416,7 @@ int run_cursor_next(struct run_cursor *c)
     page = c->buf + (size_t)c->page_at * RUN_PAGE_BYTES;
     /* The buffers of many cursors do not fit the processor's first cache together. */
     __builtin_prefetch(page + (c->at + CURSOR_AHEAD_ENTRIES) * sizeof next);
-    next = page_entry(c->run, page, c->at);
+    next = page_entry(page, c->at);
     if (next.place == 0 || (c->entry.place != 0 && entry_compare(&c->entry, &next) >= 0))
         return -EILSEQ;
     c->entry = next;
@@ -465,8 +429,7 @@ int run_cursor_next(struct run_cursor *c)
 /* Reads the filter page with the block, unless it is the one in `page`. */
 static int verify_filter(const struct run *r, struct key128 key, void *page, uint64_t *number)
 {
-    uint64_t per_page = r->version == 1 ? FILTER_PAGE_BLOCKS_V1 : FILTER_PAGE_BLOCKS;
-    uint64_t block = filter_block(key, r->info.filter_blocks), want = block / per_page;
+    uint64_t block = filter_block(key, r->info.filter_blocks), want = block / FILTER_PAGE_BLOCKS;
     struct filter_bits bits = filter_bits(key);
     int e;
 
@@ -476,7 +439,8 @@ static int verify_filter(const struct run *r, struct key128 key, void *page, uin
             return e;
         *number = want;
     }
-    return filter_may_have((const uint64_t *)page + block % per_page * FILTER_WORDS, &bits)
+    return filter_may_have((const uint64_t *)page + block % FILTER_PAGE_BLOCKS * FILTER_WORDS,
+                           &bits)
                ? 0
                : -EILSEQ;
 }
@@ -492,10 +456,9 @@ static int verify_filter_crc(const struct run *r, void *page)
 
         if (e < 0)
             return e;
-        if (r->version > 1 && !filter_page_is_sound(r, p, at))
+        if (!filter_page_is_sound(r, p, at))
             return -EILSEQ;
-        crc = r->version == 1 ? crc32c(crc, page, FILTER_PAGE_BYTES)
-                              : crc32c(crc, &p->crc, sizeof p->crc);
+        crc = crc32c(crc, &p->crc, sizeof p->crc);
     }
     return crc == r->info.filter_crc ? 0 : -EILSEQ;
 }
@@ -517,12 +480,11 @@ int run_verify(const struct run *r, void *page)
         of_page = page_crc(page);
         crc = crc32c(crc, &of_page, sizeof of_page);
         for (uint32_t i = 0; e == 0 && i < page_entries(r, at); i++, n++) {
-            struct entry x = page_entry(r, page, i);
+            struct entry x = page_entry(page, i);
             uint64_t b = x.key.lo >> 52;
 
             if ((n > 0 && entry_compare(&before, &x) >= 0) || x.place == 0 || n < r->directory[b] ||
-                n >= r->directory[b + 1] ||
-                (r->version > 1 && !run_times_may_have(&r->times, x.timestamp_ns)))
+                n >= r->directory[b + 1] || !run_times_may_have(&r->times, x.timestamp_ns))
                 return -EILSEQ;
             before = x;
             last = entry_index(&x) > last ? entry_index(&x) : last;

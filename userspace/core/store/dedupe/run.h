@@ -40,21 +40,20 @@ struct run_info {
     uint64_t count;    /* entries */
     uint64_t filter_blocks;
     uint32_t filter_crc, directory_crc;
-    uint32_t pages_crc;  /* over the CRCs of the pages; filter_crc likewise, but in format 1 */
+    uint32_t pages_crc;  /* over the CRCs of the pages; filter_crc likewise */
     uint32_t header_crc; /* depends on all of the above, so it stands for the file */
 };
 
 /* The times of its events. A bit stands for 4.6 minutes out of every 52 days. */
 struct run_times {
     uint64_t first_ns, last_ns; /* first above last: there are none */
-    uint64_t untimed;           /* entries whose timestamp is not known */
+    uint64_t untimed;           /* always 0 in a sound run: see run.c */
     uint64_t bits[RUN_TIME_WORDS];
 };
 
 struct run {
     struct run_info info;
     struct run_times times;
-    uint32_t version;
     int fd; /* -1 when closed */
     /* directory[b]: number of entries whose lo has its upper 12 bits below b. */
     uint64_t directory[RUN_DIRECTORY + 1];
@@ -64,7 +63,6 @@ struct run {
     bool joined;              /* MANIFEST_JOINED */
     bool busy;                /* it is being merged, or written anew */
     uint64_t waits_until_ns;  /* for more runs to be merged with; monotonic; 0: it does not */
-    _Atomic bool timed;       /* `times` is known */
     uint64_t *_Atomic filter; /* in memory; NULL: it is not */
 };
 
@@ -81,8 +79,7 @@ void run_close(struct run *r);
 void run_evict(const struct run *r);
 
 void run_times_none(struct run_times *t);
-void run_times_add(struct run_times *t, uint64_t timestamp_ns); /* 0: an untimed one */
-void run_times_join(struct run_times *t, const struct run_times *other);
+void run_times_add(struct run_times *t, uint64_t timestamp_ns);
 /* Can an event of that time be among them? */
 bool run_times_may_have(const struct run_times *t, uint64_t timestamp_ns);
 
@@ -93,12 +90,10 @@ static inline const uint64_t *run_filter_at(const struct run *r, const uint64_t 
 {
     uint64_t block = filter_block(key, r->info.filter_blocks);
 
-    if (r->version > 1)
-        block += block / FILTER_PAGE_BLOCKS; /* the ends of the pages are as long as a block */
+    block += block / FILTER_PAGE_BLOCKS; /* the ends of the pages are as long as a block */
     return filter + block * FILTER_WORDS;
 }
-/* Asks the filter in the file. Returns true also where only a check of the whole filter could tell
- * (format 1). page: room for one page. Returns 1, 0 or a negative errno. */
+/* Asks the filter in the file. page: room for one page. Returns 1, 0 or a negative errno. */
 int run_may_have(const struct run *r, struct key128 key, void *page);
 
 /* Reads the whole file, and checks the pages, their order, directory and filter. page: room for two
@@ -145,10 +140,9 @@ struct run_writer {
 };
 
 /* Starts `<seq>.tmp` for at most count_max (> 0) entries, with its space allocated; r is the
- * caller's and becomes the open run when run_writer_finish() has returned 0. times, or NULL: those
- * of untimed entries. */
+ * caller's and becomes the open run when run_writer_finish() has returned 0. */
 int run_writer_start(struct run_writer *w, struct run *r, int dirfd, uint64_t count_max,
-                     const struct run_info *info, const struct run_times *times);
+                     const struct run_info *info);
 /* Adds an entry above the one before. */
 int run_writer_add(struct run_writer *w, const struct entry *e);
 /* Makes the file durable under its name. */

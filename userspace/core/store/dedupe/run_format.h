@@ -13,13 +13,12 @@
 #define RUN_FILTER_OFFSET   (RUN_PAGE_BYTES + RUN_DIRECTORY_BYTES)
 #define RUN_CRC_OFFSET      (RUN_PAGE_BYTES - 4u)
 #define RUN_PAGE_ENTRIES    101u
-#define RUN_PAGE_ENTRIES_V1 127u
 
 struct run_header {
     uint64_t magic;
     uint32_t version, zero;
-    struct run_info info;   /* header_crc is 0 here */
-    struct run_times times; /* zeros in format 1 */
+    struct run_info info; /* header_crc is 0 here */
+    struct run_times times;
     uint8_t zeros[RUN_CRC_OFFSET - 16 - sizeof(struct run_info) - sizeof(struct run_times)];
     uint32_t crc;
 };
@@ -34,23 +33,6 @@ struct run_page {
     uint32_t count, crc;
 };
 _Static_assert(sizeof(struct run_page) == RUN_PAGE_BYTES, "stored");
-
-struct run_entry_v1 {
-    struct key128 key;
-    uint64_t place, content;
-};
-
-struct run_page_v1 {
-    struct run_entry_v1 entry[RUN_PAGE_ENTRIES_V1];
-    uint64_t seq, page;
-    uint32_t count, zeros[2], crc;
-};
-_Static_assert(sizeof(struct run_page_v1) == RUN_PAGE_BYTES, "stored");
-
-static inline uint32_t run_page_entries(const struct run *r)
-{
-    return r->version == 1 ? RUN_PAGE_ENTRIES_V1 : RUN_PAGE_ENTRIES;
-}
 
 static inline uint64_t run_pages_offset(const struct run *r)
 {

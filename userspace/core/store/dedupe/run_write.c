@@ -11,22 +11,19 @@
 #include "store/dedupe/run_format.h"
 
 int run_writer_start(struct run_writer *w, struct run *r, int dirfd, uint64_t count_max,
-                     const struct run_info *info, const struct run_times *times)
+                     const struct run_info *info)
 {
     char name[RUN_NAME_BYTES];
     int e;
 
     assert(count_max > 0 && count_max <= RUN_COUNT_MAX);
     *w = (struct run_writer){ .run = r, .dirfd = dirfd, .fd = -1, .count_max = count_max };
-    r->version = RUN_VERSION;
     r->info = *info;
     r->info.count = count_max;
     r->info.filter_blocks = filter_pages(count_max) * FILTER_PAGE_BLOCKS;
     r->info.filter_crc = r->info.pages_crc = r->info.header_crc = 0;
     r->fd = -1;
     run_times_none(&r->times);
-    if (times != NULL)
-        run_times_join(&r->times, times);
     run_name(name, info->seq, true);
     w->fd = file_create(dirfd, name);
     if (w->fd < 0)
@@ -129,7 +126,6 @@ static int write_header(struct run_writer *w)
     h.times = r->times;
     h.crc = crc32c(0, &h, RUN_CRC_OFFSET);
     r->info.header_crc = h.crc;
-    atomic_store(&r->timed, true);
     e = file_write(w->fd, r->directory, RUN_DIRECTORY_BYTES, RUN_PAGE_BYTES);
     return e < 0 ? e : file_write(w->fd, &h, sizeof h, 0);
 }

@@ -176,8 +176,7 @@ int runs_remove(struct dedupe *d, const struct run_set *before, uint32_t at, uin
     return e;
 }
 
-int run_job_start(struct dedupe *d, struct run_job *j, uint64_t keys, uint64_t from, uint64_t to,
-                  const struct run_times *times)
+int run_job_start(struct dedupe *d, struct run_job *j, uint64_t keys, uint64_t from, uint64_t to)
 {
     struct run_info info = { .log_id = d->log_id, .seq = d->seq_next, .from = from, .to = to };
     int e;
@@ -186,7 +185,7 @@ int run_job_start(struct dedupe *d, struct run_job *j, uint64_t keys, uint64_t f
     j->out = runs_new(d);
     if (j->out == NULL)
         return -ENOMEM;
-    e = run_writer_start(&j->writer, j->out, d->dirfd, keys, &info, times);
+    e = run_writer_start(&j->writer, j->out, d->dirfd, keys, &info);
     if (e < 0) {
         runs_free(d, j->out);
         return e;

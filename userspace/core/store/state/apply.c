@@ -240,7 +240,6 @@ static void store_close(void *arg)
 
     pthread_rwlock_wrlock(&s->lock);
     atomic_store(&s->opened, false);
-    learner_stop(&s->learner);
     dedupe_close(s->dedupe);
     s->dedupe = NULL;
     archived_close(s->archived);
@@ -640,7 +639,6 @@ void store_fini(struct store *s)
     if (s == NULL)
         return;
     store_stop(s);
-    learner_stop(&s->learner);
     dedupe_close(s->dedupe);
     archived_close(s->archived);
     archived_close(s->spare);

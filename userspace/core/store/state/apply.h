@@ -32,7 +32,7 @@ struct store;
 
 struct store_config {
     const char *dir;     /* of the dedupe index */
-    const char *log_dir; /* for archived keys and runs of release 0.1; NULL: there is none */
+    const char *log_dir; /* for archived keys and the latest settings; NULL: there is none */
     bool expects_copies; /* other nodes may receive the same events */
     uint64_t dedupe_memory_bytes_max;
     /* 0: as many as the memory allows. Tests set less to get more and smaller runs. */

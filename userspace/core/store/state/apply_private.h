@@ -7,7 +7,6 @@
 #include "base/thread/thread.h"
 #include "store/state/apply.h"
 #include "store/dedupe/archived.h"
-#include "store/state/learn.h"
 #include "store/state/settings_ahead.h"
 
 struct store {
@@ -37,7 +36,6 @@ struct store {
     _Atomic uint64_t late_before_ns;
     struct wake wake, look_up_wake;
     struct thread thread, look_up_thread;
-    struct learner learner;
     _Atomic uint64_t base_index; /* the node has no entries up to here */
     uint64_t event_ns_max;       /* as in a checkpoint */
     struct archived *archived;   /* the look-up thread's; NULL: it was not needed yet */

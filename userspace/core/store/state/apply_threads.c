@@ -90,10 +90,7 @@ static int store_turn(struct store *s, struct merges *m)
         if (e == 0 && !share_rests(&m->share, begun_ns)) {
             const bool may_rest = merges_may_rest(s->dedupe, m, begun_ns);
 
-            if (s->config.log_dir != NULL)
-                e = learner_do_work(&s->learner, s->dedupe, s->config.log_dir);
-            if (e == 0)
-                e = merge_unless_paused(s->dedupe, m);
+            e = merge_unless_paused(s->dedupe, m);
             if (e > 0 && may_rest)
                 share_took(&m->share, begun_ns, clock_monotonic_ns());
         }
