@@ -27,7 +27,7 @@ int spec_keys(const struct yaml_node *n, const char *what, const char *const *ke
 int spec_text(const struct yaml_node *group, const char *key, size_t bytes_max, const char **ret,
               struct text_fault *f);
 /* Replaces a spelling like on or 1 in the document by true or false. The log gets the document as
- * JSON, and earlier releases read no other spelling. */
+ * JSON, which has no other spelling. */
 int spec_bool(const struct yaml_node *group, const char *key, bool *ret, struct text_fault *f);
 int spec_number(const struct yaml_node *group, const char *key, uint32_t min, uint32_t max,
                 uint32_t *ret, struct text_fault *f);

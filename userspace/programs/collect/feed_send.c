@@ -5,8 +5,8 @@
  * A batch can overtake one that is refused for now. So nothing follows a batch with books until it
  * has its place in the log, and after such a refusal that holds for all batches. The node tells of
  * the place by the receipt, or by a Held frame if the receipt waits for the other region. Within a
- * batch, the node keeps the order of books, unless it is of an earlier release or needs an
- * unreadable pack. Their places in the log show that.
+ * batch, the node keeps the order of books, unless it needs an unreadable pack. Their places in the
+ * log show that.
  */
 #include "collect/feed_run.h"
 
@@ -440,7 +440,7 @@ static bool parcel_is_stored(const struct parcel *p)
 }
 
 /* Has another collector stored the same liquidation with another base_size? That field comes from
- * the exchange's list, which the other collector may lack, and which release 0.5 does not read. */
+ * the exchange's list, which the other collector may lack. */
 static bool is_stored_liquidation(const struct feed *f, const struct parcel *p)
 {
     static const char type[] = "liquidation", unit[] = "\"unit\":\"contracts\"";

@@ -1,7 +1,7 @@
 /*
  * access.c - which clients this configuration and its tokens lock out.
  *
- * The findings come from the files alone, so they are also right while an earlier release runs.
+ * The findings come from the files alone, so no node has to run.
  */
 #include <errno.h>
 #include <unistd.h>

@@ -24,8 +24,8 @@ struct home {
     struct home_run run;
 };
 
-_Static_assert(sizeof(struct home_file) == 296, "stored, and read by release 0.5");
-_Static_assert(offsetof(struct home, run) == 312, "stored, and read by release 0.6");
+_Static_assert(sizeof(struct home_file) == 296, "stored");
+_Static_assert(offsetof(struct home, run) == 312, "stored");
 _Static_assert(sizeof(struct home) == 336, "stored, and within one sector");
 
 static const char *const kind_name[HOME_KINDS] = { "archive", "table" };

@@ -11,8 +11,8 @@
  *   | struct home_file | struct home_path | struct home_run |
  *
  * Each file is little-endian, and is overwritten in place. If its first part is missing or damaged,
- * the directory counts as an original. Release 0.5 reads and writes only that part, and release
- * 0.6 only the first two.
+ * the directory counts as an original. A file of release 0.5 has only that part, and one of 0.6
+ * only the first two.
  *
  * Thread:  any that may wait.
  */

@@ -7,10 +7,10 @@
  *   sluice.pruned        rows in front of this record were left out before they had expired
  *   sluice.expired       TYPE:INDEX:NS, for each type the last row that was left out for its age
  *   sluice.rounded       TYPE:INDEX:DECIMALS, for each type the end of the last file with rounded
- *                        values, and the decimals that all need. Release 0.3 drops this property
+ *                        values, and the decimals that all need
  *   sluice.terms         TERM:INDEX, for the latest terms the last position that the table had in
- *                        each, oldest first. Earlier releases drop this property
- *   sluice.node          the node that has moved the position (claim.h), or 0. They drop this, too
+ *                        each, oldest first
+ *   sluice.node          the node that has moved the position (claim.h), or 0
  *   sluice.withdrawn     the digest of the list of withdrawals whose rows are left out, or
  *                        PROGRESS_MIXED. The property is absent if that list is empty
  *   sluice.unsettled     INDEX,FIRST:LAST, the ranges of days whose trades may lack cancels and

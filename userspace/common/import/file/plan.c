@@ -349,7 +349,7 @@ static bool type_has(const struct plan *p, const char *field)
 }
 
 /* pandas writes 20240102 as 20240102.0 in a table of floats. Such a column counts as dates only if
- * nothing else gives the rows a day, because earlier releases loaded those files without it. */
+ * nothing else gives the rows a day, so that the other files keep their times and ids. */
 static void float_dates_mark(struct plan *p)
 {
     const struct table_options *o = &p->options;

@@ -386,7 +386,7 @@ static bool each_take(struct mapper *x, const struct mapping_case *k, const stru
     return true;
 }
 
-/* An error is known by its reason and has no key, so earlier releases can compile the mapping. */
+/* A mapping has no key for errors: an error is known by its reason. */
 static void skipped_give(struct mapper *x, const char *why)
 {
     const bool is_error = !x->is_table && strcmp(why, "an error message") == 0;

@@ -373,7 +373,7 @@ static uint64_t digest_of(const struct identities *i)
                                    e->has_sources };
 
         sum += XXH3_64bits(facts, sizeof facts);
-        if (e->has_previous_token) /* not among the facts, so that release 0.5 gets the same sum */
+        if (e->has_previous_token)
             sum += XXH3_64bits_withSeed(e->previous_token, sizeof e->previous_token, facts[0]);
     }
     for (const struct identity_source *s = i->source; s <= i->source + i->source_mask; s++)

@@ -32,8 +32,8 @@ uint8_t *connection_out(const struct worker *w, const struct connection *c)
 }
 
 /* Each possible connection reserves address space for its output. The default would take 4 GiB for
- * each worker, so under `ulimit -v` it stays as small as in release 0.5. So it does on a node with
- * little memory, which clients that do not read could exhaust. */
+ * each worker, so under `ulimit -v` it is smaller. So it is on a node with little memory, which
+ * clients that do not read could exhaust. */
 uint32_t connection_output_bytes_max(const struct config *config)
 {
     const uint32_t bytes = (uint32_t)config->ingest.tcp.output_bytes_max;

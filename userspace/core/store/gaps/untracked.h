@@ -4,7 +4,7 @@
  * A wide table records them in markers, which are streams of times with reserved places. A marker's
  * name is the first part of the streams' names, up to the slash, followed by one of the endings
  * below. A marker that has only the ending stands for every source. A narrow table has no markers,
- * because release 0.5 must compute the same state. docs/design/gap-tables.md has the rules.
+ * so that old entries keep their effect. docs/design/gap-tables.md has the rules.
  *
  * Thread:  any; no state.
  */

@@ -9,7 +9,7 @@
  * all events of that symbol from its place on. If some of those have finished, the end is written
  * twice.
  *
- * The list only prevents repeats, so a node may drop it, as release 0.4 does.
+ * The list only prevents repeats, so a node may drop it.
  *
  * Thread:  any; no state.  Memory: the caller's.
  * Limits:  once half of the room is used, marks get symbols. A full list ends early.

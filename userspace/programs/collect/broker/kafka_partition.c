@@ -2,7 +2,7 @@
  * kafka_partition.c - see kafka_partition.h.
  *
  * A note is: ENDING sluice-began=OFFSET next=OFFSET partitions=N arrived=MS anchor=OFFSET,DIGEST,K
- * low=OFFSET. Release 0.4 reads and writes only the first two parts.
+ * low=OFFSET. A note of release 0.4 has only the first two parts.
  */
 #include "collect/broker/kafka_partition.h"
 
@@ -34,7 +34,7 @@ struct kafka_note kafka_note_read(const char *metadata, size_t bytes, int64_t ne
                        &note.began, &noted_next, &note.partitions, &note.arrived_ms,
                        &note.anchor.offset, &note.anchor.digest, &has_key, &note.low);
     note.anchor.has_key = has_key != 0;
-    /* A tool or a collector of 0.4 may have moved the offset, and kept the metadata. */
+    /* A tool may have moved the offset, and kept the metadata. */
     if (parts != 8 || noted_next != next || note.anchor.offset >= next ||
         note.arrived_ms > clock_unix_ns() / NS_PER_MS) {
         note.anchor.offset = -1;

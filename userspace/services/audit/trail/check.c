@@ -233,7 +233,7 @@ static int check_day(struct checker *k, uint64_t day)
     char key[TRAIL_KEY_BYTES];
     int e = read_file(k, day, &file);
     const bool is_missing = e == -ENOENT, is_old = day + DAYS_LOCAL < k->position.day;
-    /* Release 0.3 leaves the digest of a day that it removes, and so may a crash. */
+    /* A crash may leave the digest of a day that was removed. */
     const struct day_digest *digest =
         is_missing && is_old && k->has_bucket ? NULL : digests_find(&k->digests, day);
     /* A node removes old days that the bucket has, and begins its copy with its own records. */

@@ -4,8 +4,8 @@
  *
  *   DATA/trail/digests   "1\n", and a line "DAY INDEX BYTES SUM\n" for each day
  *
- * SUM begins as zeros, and becomes SHA-256(SUM, line) with each line. Release 0.3 ignores the file,
- * so a day may have no digest, or more lines than its digest covers.
+ * SUM begins as zeros, and becomes SHA-256(SUM, line) with each line. A day that release 0.3 has
+ * written may have no digest, or more lines than its digest covers.
  *
  * Thread:  one at a time.
  * Errors:  a negative errno.

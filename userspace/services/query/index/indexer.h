@@ -2,11 +2,11 @@
  * indexer.h - the job that keeps an index beside every sealed segment, until it is packed.
  *
  * It looks at the log's directory once a second, and more rarely when idle or if that takes long.
- * It makes missing and damaged indexes, also for segments of earlier releases. It begins with the
- * oldest, because each index has the state that the next one needs. Nothing waits for it: a query
- * makes missing indexes in memory, and the job only saves those (handover.h). Then it saves the
- * state of the risk score in the journal, and replaces indexes whose scores are outdated, which
- * stay in use until then. In a cluster, most nodes copy their indexes (index_loan.h).
+ * It makes missing and damaged indexes. It begins with the oldest, because each index has the
+ * state that the next one needs. Nothing waits for it: a query makes missing indexes in memory, and
+ * the job only saves those (handover.h). Then it saves the state of the risk score in the journal,
+ * and replaces indexes whose scores are outdated, which stay in use until then. In a cluster, most
+ * nodes copy their indexes (index_loan.h).
  *
  * Thread:  the job's, with a low priority.
  * Memory:  as make.h, for one segment; 100 bytes for each segment on the node.

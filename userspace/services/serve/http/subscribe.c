@@ -18,7 +18,7 @@
  * The heartbeat is a comment, or in NDJSON a space. That becomes part of the next event's line,
  * where JSON allows it. An empty line would fail in every client that parses each line.
  * With `heartbeat-s`, the comment becomes an event, because a browser's script cannot see comments.
- * That parameter also enables the messages that readers of earlier releases do not expect: warnings
+ * That parameter also enables the messages that a plain reader does not expect: warnings
  * as lines of NDJSON, and the warning that the node may have missed a failover.
  */
 #include "serve/http/subscribe.h"

@@ -84,7 +84,7 @@ struct table_shape {
     bool has_log_position;
 };
 
-/* The only one that release 0.3 knows. */
+/* The shape of the tables that release 0.3 has made. */
 #define TABLE_SHAPE_FIRST ((struct table_shape){ COLUMN_DECIMALS, false })
 
 static inline bool table_shape_is_same(struct table_shape a, struct table_shape b)
