@@ -38,7 +38,7 @@ static void must(int e, const char *what)
 static void write_log(const char *dir, uint64_t events)
 {
     static struct trades trades;
-    struct trade t;
+    struct sample_trade t;
     struct event_log l;
 
     trades_init(&trades, events);

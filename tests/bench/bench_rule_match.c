@@ -39,7 +39,7 @@ static unsigned below(unsigned n) { return (unsigned)sample_below(&luck, n); }
 
 /* --- events ----------------------------------------------------------------------------------- */
 
-static uint32_t detail_make(struct edit *d, const struct trade *t, unsigned type)
+static uint32_t detail_make(struct edit *d, const struct sample_trade *t, unsigned type)
 {
     static struct edit level;
 
@@ -83,7 +83,7 @@ static void events_make(void)
     trades_init(&trades, SAMPLES);
     for (uint32_t i = 0; i < SAMPLES; i++) {
         unsigned type = 1 + below(16) / 7;
-        struct trade t;
+        struct sample_trade t;
         char desk[16];
 
         trades_next(&trades, &t);

@@ -13,7 +13,7 @@ int main(int argc, char **argv)
     static struct trades trades;
     static struct event_log l;
     uint8_t event[512];
-    struct trade t;
+    struct sample_trade t;
 
     if (argc != 2)
         return 2;

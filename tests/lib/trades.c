@@ -45,7 +45,7 @@ void trades_id(uint64_t number, char ret[TRADES_ID_BYTES])
              (unsigned)(0x8000 | (b >> 48 & 0x3fff)), (unsigned long long)(b & 0xffffffffffff));
 }
 
-void trades_next(struct trades *t, struct trade *ret)
+void trades_next(struct trades *t, struct sample_trade *ret)
 {
     uint64_t step_ns = TRADES_TIME_NS / t->events;
     unsigned s = any_symbol(t, &t->luck);

@@ -26,7 +26,7 @@ struct trades {
     int64_t price[TRADES_SYMBOLS];
 };
 
-struct trade {
+struct sample_trade {
     const char *symbol;
     char source[40], id[TRADES_ID_BYTES];
     uint64_t time_ns;
@@ -35,7 +35,7 @@ struct trade {
 };
 
 void trades_init(struct trades *t, uint64_t events);
-void trades_next(struct trades *t, struct trade *ret);
+void trades_next(struct trades *t, struct sample_trade *ret);
 
 /* Makes the trade with that number, from 0 on. */
 void trades_id(uint64_t number, char ret[TRADES_ID_BYTES]);

@@ -17,7 +17,7 @@ static inline size_t csv_write(struct trades *trades, char *buf, size_t bytes)
     size_t n = 0;
 
     while (trades->next < trades->events && bytes - n >= CSV_LINE_BYTES) {
-        struct trade t;
+        struct sample_trade t;
 
         trades_next(trades, &t);
         n += (size_t)snprintf(buf + n, bytes - n, "%s,%s,%llu,%s,%lld.%04lld,%u,1\n", t.source,

@@ -36,7 +36,7 @@ static sqlite3_stmt *prepare(const char *sql)
 static void load(uint64_t events)
 {
     static struct trades trades;
-    struct trade t;
+    struct sample_trade t;
     sqlite3_stmt *s;
 
     run("CREATE TABLE trades(source TEXT, id TEXT NOT NULL, ts INTEGER NOT NULL, symbol TEXT NOT "

@@ -239,7 +239,7 @@ def test_the_manual_ends_a_split_brain(m):
                           for host in hosts))
 
     def leads(host):
-        return json.loads(m.run(f"sluice status --json --node {host}"))["leader"]
+        return json.loads(m.attempt(f"sluice status --json --node {host}").stdout)["leader"]
 
     text = section("docs/operate/disaster-recovery.md", "Split brain")
     look, recover = blocks(text, "sh")
@@ -249,7 +249,7 @@ def test_the_manual_ends_a_split_brain(m):
     m.run("sluice cluster failover --to 2 --yes --force")
     for host in HOSTS[0], HOSTS[3]:
         m.run(f"sluice send --generate 10 --source {host} --node {host}\nsluice send both.json --node {host}")
-    shown = m.run(look)
+    shown = m.run("set +o pipefail\n" + look)  # an unreachable region is critical, so the status exits with 1
     expect_shown(text, shown)
     lower, higher = map(int, re.findall(r"epoch (\d+)", shown))
     assert lower < higher and leads(HOSTS[0]) in (7, 2, 3) and leads(HOSTS[3]) in (4, 5, 6)
