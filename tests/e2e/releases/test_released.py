@@ -1,13 +1,14 @@
 """test_released.py - what was released keeps working: data directories, the protocol, programs and scripts.
 
 tests/released/ has a directory for each commit that counts as released, and for each that wrote a new format version,
-of which only data directories are kept. make.py there says what is in them.
+with the data directories that make.py there writes. Only the last release's directory also has programs and scripts.
 """
 import contextlib
 import itertools
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -880,6 +881,19 @@ def output_of(commit, name):
     return done.stdout
 
 
+def structs_of(*path: str) -> dict[str, list[str]]:
+    text = re.sub(r"/\*.*?\*/", "", pathlib.Path(*path).read_text(encoding="utf-8"), flags=re.S)
+    return {name: body.split() for name, body in re.findall(r"struct sluice_(\w+) \{(.*?)\};", text, flags=re.S)}
+
+
+@released("sluice.h")
+def test_header(commit: str) -> None:
+    """the structs of libsluice have only grown at their ends"""
+    then, now = structs_of(RELEASED, commit, "sluice.h"), structs_of(ROOT, "userspace/client/sluice.h")
+    expect("options" in then, "no struct is found")
+    expect_equal({name: now[name][:len(members)] for name, members in then.items()}, then, "the members")
+
+
 @released("producer.c")
 def test_producer(commit):
     """a program that sends with libsluice builds as it was written, and runs"""
@@ -912,12 +926,7 @@ def test_python_program(commit):
     done = subprocess.run([sys.executable, "-B", os.path.join(RELEASED, commit, "program.py"),
                            "127.0.0.1:%d" % node.port, "program"], capture_output=True, text=True, timeout=120,
                           env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "userspace", "python")}, check=False)
-    wanted = {"release-0.3": "2 0 1 [(2, 'INVALID')]\n0 2 1 [(2, 'INVALID')]\nTrue ID_CONFLICT\n"
-                             "AAPL 187.5 100 True {'desk': 'x'}\nAAPL 187.51 5 True {'desk': 'y'}\n",
-              "release-0.4": "['A'] 1\n['B'] 1\n", "release-0.5": "[1, 2]\n", "release-0.6": "3\n[1, 2]\n[3]\n",
-              "release-0.7": "0 1 2\n1\n2 [(0, '0-0-0', False), (1, '0-0-0', False)]\n[1, 2, 3] True\n"}
-    wanted["release-0.8"] = wanted["release-0.7"]
-    expect_equal(done.stdout, wanted[commit], done.stderr)
+    expect_equal(done.stdout, "0 1 2\n1\n2 [(0, '0-0-0', False), (1, '0-0-0', False)]\n[1, 2, 3] True\n", done.stderr)
 
 
 def follows(commit, name, run):
@@ -933,17 +942,12 @@ def follows(commit, name, run):
     expect(not wrong, "\n".join(wrong))
 
 
-GENERATED_SYMBOLS = {"AAA": "AA~", "AAB": "AB~"}
-
-
 @released("commands.txt")
 def test_script(commit):
     """a script finds every command, option, exit code and member of JSON output that it knows"""
     node = released_commands.scripted_node("script-" + commit, os.path.join(RELEASED, commit))
     released_commands.with_readers(node)
-    # Two sources of 0.2's script report the same symbol at the same time, so its bars have to name them.
-    steps = GENERATED_SYMBOLS | ({"--bars": "--source script --source other --bars"} if commit == "release-0.2" else {})
-    follows(commit, "commands", lambda script: released_commands.run(node, script, renamed=steps))
+    follows(commit, "commands", lambda script: released_commands.run(node, script))
 
 
 @released("cluster.txt")

@@ -144,10 +144,9 @@ def values_in(text):
     return [json.loads(text)] if text.strip() else []
 
 
-def run(node, script, cluster=None, renamed=None):
-    """Returns a list of (line, is the exit code right, exit code, shape of the output or None, words on stderr).
-    `renamed` has the words that an upgrade step tells users to replace."""
-    done, words, members = [], words_of(node, cluster) | (renamed or {}), contextlib.ExitStack()
+def run(node, script, cluster=None):
+    """Returns a list of (line, is the exit code right, exit code, shape of the output or None, words on stderr)."""
+    done, words, members = [], words_of(node, cluster), contextlib.ExitStack()
     for line in lines_of(script):
         wanted, rest = line.removeprefix("until ").split(" ", 1)
         if wanted in ("kill", "start"):
