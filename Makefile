@@ -199,7 +199,7 @@ $(OUT)/sluice-runner:
 
 # What a producer links with: the client, and of the rest only frames and TLS.
 LIBSLUICE := $(patsubst %.c,$(OUT)/%.o,$(wildcard userspace/client/*.c) $(addprefix userspace/common/,net/frame.c net/token_file.c base/protobuf/wire.c \
-               base/utf8.c $(addprefix net/tls/,tls.c tls_context.c tls_files.c certificate.c) base/watch.c net/fault.c)) \
+               base/utf8.c $(addprefix net/tls/,tls.c tls_context.c tls_files.c certificate.c) base/watch.c)) \
              $(GEN)/proto/event.pb.o $(GEN)/proto/wire.pb.o
 $(OUT)/libsluice.a: $(LIBSLUICE)
 	@rm -f $@
@@ -221,10 +221,10 @@ $(OUT)/unit/test_libsluice_cxx: tests/unit/client/test_libsluice_cxx.cc $(OUT)/l
 	@mkdir -p $(@D)
 	@$(if $(filter fuzz,$(BUILD)),clang++,g++) -std=c++17 -Wall -Wextra $(STRICT) -Iuserspace $(CFLAGS_$(BUILD)) $(LDFLAGS) -o $@ $^ -lprotobuf-nanopb -lssl -lcrypto -lpthread
 
-# Programs as users of earlier releases wrote them, with the library of now.
+# Programs as users of the last release wrote them, with the library of now. Its header comes first, in place of the frozen one.
 $(OUT)/released/%: tests/released/%.c $(OUT)/libsluice.a
 	@mkdir -p $(@D)
-	@$(CC) -Wall -Wextra $(STRICT) -Iuserspace/client $(CFLAGS_$(BUILD)) $(LDFLAGS) -fPIE -o $@ $^ -lprotobuf-nanopb -lssl -lcrypto -lpthread
+	@$(CC) -Wall -Wextra $(STRICT) -include userspace/client/sluice.h -Iuserspace/client $(CFLAGS_$(BUILD)) $(LDFLAGS) -fPIE -o $@ $^ -lprotobuf-nanopb -lssl -lcrypto -lpthread
 
 # The made-up daemon has its log in memory, so it stands in for the query engine (tests/lib/fake_admin.c).
 $(addprefix $(OUT)/,unit/test_admin_query unit/test_admin_remote unit/test_http_serve fuzz/fuzz_admin): \

@@ -517,7 +517,6 @@ def other_nodes():
     with pa.ipc.new_stream(stream, pa.schema([("n", pa.int64())])) as writer:
         writer.write(pa.record_batch([[1, 2]], ["n"]))
     good = b"HTTP/1.0 200 OK\r\nSluice-Lag-Ms: 5000\r\n\r\n" + stream.getvalue().to_pybytes()
-    old = b'HTTP/1.0 400 Bad Request\r\n\r\n{"error":"there is no parameter \'decimals\' here"}'
 
     def node(answer):
         def serve():
@@ -528,12 +527,10 @@ def other_nodes():
         server = socket.create_server(("127.0.0.1", 0))
         threading.Thread(target=serve, daemon=True).start()
         return "http://127.0.0.1:%d" % server.getsockname()[1]
-    assert len(sluice.Client(node(old), node(good[:-9]), node(good)).query().to_arrow()) == 2
-    with raises(sluice.UpgradeError, "earlier release"):
-        sluice.Client(node(old)).query().to_arrow()
-    for limit in b'Sluice-Fault: limit\r\n\r\n{"error":"less"}', b'\r\n{"error":"ask for less, or allow more"}':
-        with raises(sluice.IncompleteError, "less"):
-            sluice.Client(node(b"HTTP/1.0 503 Service Unavailable\r\n" + limit)).query().to_arrow()
+    assert len(sluice.Client(node(good[:-9]), node(good)).query().to_arrow()) == 2
+    limit = b'HTTP/1.0 503 Service Unavailable\r\nSluice-Fault: limit\r\n\r\n{"error":"less"}'
+    with raises(sluice.IncompleteError, "less"):
+        sluice.Client(node(limit)).query().to_arrow()
     with raises(sluice.StaleWarning, "5.0 s behind"):
         sluice.Client(node(good)).query(barrier=False).to_arrow()
 

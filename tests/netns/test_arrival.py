@@ -188,8 +188,8 @@ def test_bypass():
         expect_equal([level for level, _ in doctor_on_xdp(node)], ["good"], "the doctor")
         expect(not node.xdp()["bypassed"] and "bypassed" not in node.status().xdp, "a false alarm")
         wait_until(send_past_the_program, "xdp status says so")
-        status = node.status()
-        expect("bypassed" in status.xdp and any("bypassed" in note for note in status.notes), status.xdp, status.notes)
+        xdp, notes = node.status().xdp, node.status_notes()
+        expect("bypassed" in xdp and any("bypassed" in note for note in notes), xdp, notes)
         expect("sluice_xdp_bypassed 1" in metrics(p), "the metric")
         expect_equal([(level, "bypass" in what) for level, what in doctor_on_xdp(node)], [("note", True)], "the doctor")
 

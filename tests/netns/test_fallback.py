@@ -34,8 +34,8 @@ def noted(node, name, mode, *words):
     expect_equal(i["mode"], mode, "mode of " + name)
     for word in words:
         expect(word in i["note"], "xdp status says", repr(word), "of", name, "but:", i["note"])
-        expect(any(word in n and name in n for n in node.status().notes), "status says", repr(word), "but:",
-               node.status().notes)
+        expect(any(word in n and name in n for n in node.status_notes()), "status says", repr(word), "but:",
+               node.status_notes())
         expect(word in node.stderr(100), "the log says", repr(word), "but:", node.stderr(100))
     return i
 
@@ -151,7 +151,7 @@ def test_renumbered():
         node.seen(sent)
         expect(node.interface(p.s)["redirected"] < sent, "some came by other queues")
         wait_until(lambda: "queues were added" in node.interface(p.s)["note"], "xdp status says so")
-        expect(any("queues were added" in note for note in node.status().notes), "the status says so")
+        expect(any("queues were added" in note for note in node.status_notes()), "the status says so")
         p.server.run("ip link set %s down" % p.s)
         p.server.run("ip link set %s name other0" % p.s)
         p.server.run("ip link set other0 up")

@@ -366,9 +366,9 @@ def test_ring_of_a_replaced_interface(lan: Lan) -> None:
 def test_xdp_interface_comes_late(lan):
     """the status stops saying that it is missing"""
     with lan.node({"f": {"a": line(A4, interface="e1")}}, "native", ingest__xdp__interfaces="[e0, e1]") as node:
-        expect("xdp on e1: there is no interface e1" in node.status().notes, node.status().notes)
+        expect("xdp on e1: there is no interface e1" in node.status_notes(), node.status_notes())
         lan.plug(lan.host, 2, "e1")
-        notes = [note for note in node.status().notes if note.startswith("xdp on e1")]
+        notes = [note for note in node.status_notes() if note.startswith("xdp on e1")]
         expect(len(notes) == 1 and "until a restart" in notes[0], notes)
 
 

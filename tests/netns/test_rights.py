@@ -31,7 +31,7 @@ def noted(node, name, mode, word):
     i = node.interface(name)
     expect_equal(i["mode"], mode, "mode; the note: " + i["note"])
     expect(word in i["note"], "xdp status says", repr(word), "but:", i["note"])
-    expect(any(word in n for n in node.status().notes), "status says", repr(word), "but:", node.status().notes)
+    expect(any(word in n for n in node.status_notes()), "status says", repr(word), "but:", node.status_notes())
     expect(word in node.stderr(100), "the log says", repr(word))
 
 

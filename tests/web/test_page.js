@@ -380,7 +380,7 @@ const tests = {
   async 'a view whose route is absent says so'() {
     await page.route('**/alarms', route => route.continue({ url: node.url + '/absent' }), { times: 1 })
     await open('alarms')
-    await sees('.error', 'This node cannot show this')
+    await sees('.error', 'there is nothing at this path')
   },
   async 'a busy node is sampled, and graphs begin with the past'() {
     const producer = node.launch('send', '--address', `127.0.0.1:${node.port}`, '--generate', '0', '--rate', '20000', '--source', 'busy')

@@ -112,8 +112,6 @@ static int connection_run(struct sluice_client *c)
         finder_take(c);
     else
         rc = connect_open(c);
-    if (rc == 0 && c->group)
-        rc = sluice_group_check_node(c);
     if (rc == 0) {
         pthread_mutex_lock(&c->mutex);
         c->unsent = c->head; /* all requests without a receipt are sent again, oldest first */
@@ -219,13 +217,6 @@ void connect_thread(void *arg)
             break;
         }
         next_address(c);
-        const bool lacks_groups = c->group && sluice_group_give_up(c);
-
-        if (lacks_groups) {
-            reading_failed(c, -EINVAL);
-            wait_for_close(c);
-            break;
-        }
         if (c->connection.useful)
             c->failures = 0;
         backoff_wait(c);

@@ -36,19 +36,14 @@ bool feed_report_start(struct sluice_client *c)
     if (c->report_stage != REPORT_QUEUED || conn->leave_ns != 0)
         return false;
     pthread_mutex_lock(&c->mutex);
-    if (conn->knows_feeds) {
-        const ssize_t bytes =
-            frame_put_feed_report(conn->control, sizeof conn->control, &c->report);
+    const ssize_t bytes = frame_put_feed_report(conn->control, sizeof conn->control, &c->report);
 
-        assert(bytes > 0 && conn->control_bytes == 0 && conn->offset == 0);
-        if ((size_t)bytes <= c->frame_bytes_max) { /* it may have been made for another node */
-            conn->control_bytes = (size_t)bytes;
-            c->report_stage = REPORT_SENT;
-        }
+    assert(bytes > 0 && conn->control_bytes == 0 && conn->offset == 0);
+    if ((size_t)bytes <= c->frame_bytes_max) { /* it may have been made for another node */
+        conn->control_bytes = (size_t)bytes;
+        c->report_stage = REPORT_SENT;
     }
-    settle(c, REPORT_QUEUED,
-           conn->knows_feeds ? sluice_v1_FeedAnswer_Result_AGAIN
-                             : sluice_v1_FeedAnswer_Result_UNSUPPORTED);
+    settle(c, REPORT_QUEUED, sluice_v1_FeedAnswer_Result_AGAIN);
     pthread_mutex_unlock(&c->mutex);
     return true;
 }

@@ -36,7 +36,7 @@ static bool is_better(struct finder *f)
     pthread_mutex_lock(&f->client.mutex);
     own = f->own;
     pthread_mutex_unlock(&f->client.mutex);
-    return conn->has_heartbeats && heartbeat_is_better(&conn->freshness, &own);
+    return heartbeat_is_better(&conn->freshness, &own);
 }
 
 static void finder_main(void *arg)

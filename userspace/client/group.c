@@ -29,7 +29,6 @@ struct group_position {
 struct membership {
     struct sluice_member member; /* without its texts */
     char member_name[CLIENT_MEMBER_NAME_BYTES];
-    bool has_met_old_node, has_met_new_node;
     uint64_t finished; /* frames with events or spans, on this connection */
     bool owes_revoked;
     struct sluice_assignment assignment; /* the program's view of `granted` */
@@ -412,28 +411,6 @@ void sluice_group_connected(struct sluice_client *c, sluice_v1_Subscribe *reques
     pthread_mutex_unlock(&c->mutex);
     c->connection.has_acked = request->group.committed[0] != '\0';
     client_move_commit(c, COMMIT_DUE, COMMIT_SENT); /* in the request */
-}
-
-int sluice_group_check_node(struct sluice_client *c)
-{
-#ifdef PLANT_GROUP_OLD_NODE
-    return 0;
-#endif
-    if (c->connection.knows_groups) {
-        c->group->has_met_new_node = true;
-        return 0;
-    }
-    c->group->has_met_old_node = true;
-    client_say(c, 0, "%s: has no consumer groups", c->connection.peer);
-    return -EOPNOTSUPP;
-}
-
-bool sluice_group_give_up(struct sluice_client *c)
-{
-    if (!c->group->has_met_old_node || c->group->has_met_new_node || c->has_untried)
-        return false;
-    strcpy(c->failure, "consumer groups need release 0.7, but all nodes that respond are older");
-    return true;
 }
 
 void sluice_group_failed(struct sluice_client *c, int status)

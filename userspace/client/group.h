@@ -33,11 +33,6 @@ int sluice_group_callback_failed(struct sluice_client *c, const char *callback);
 bool sluice_group_ack(struct sluice_client *c, sluice_v1_Ack *ret);
 /* Calls on_revoke and ends the assignment, if the member holds shares. */
 void sluice_group_revoke(struct sluice_client *c);
-/* After a Welcome: returns 0, or -EOPNOTSUPP if the node has no groups. */
-int sluice_group_check_node(struct sluice_client *c);
-/* Has every address had its turn, and has each node that responded lacked groups? If so, that
- * becomes c->failure. */
-bool sluice_group_give_up(struct sluice_client *c);
 /* Tells the program that the member has ended, with c->failure as the reason. */
 void sluice_group_failed(struct sluice_client *c, int status);
 

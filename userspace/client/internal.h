@@ -13,7 +13,6 @@
  * group.c    a reader that is a member of a consumer group
  * finder.c   looks for a better node while a reader's own node is stale
  * feed_report.c  the reports of a collector
- * abi.c      entry points for objects of earlier headers
  * types.c    names of event types
  *
  * A request is in the list, oldest first, from sluice_send() until its answer; or, while it waits
@@ -108,13 +107,9 @@ struct connection {
     uint64_t read_ns, written_ns, answered_ns, ping_ns;
     bool ping_waits;
     bool welcome;
-    bool knows_cancels; /* as the welcome said */
-    bool knows_feeds;
-    bool knows_groups;
     bool has_subscribed;
     enum backlog backlog;
     bool has_acked;                /* a commit was sent, or is being sent */
-    bool has_heartbeats;           /* the welcome had `freshness` */
     sluice_v1_Freshness freshness; /* of the welcome, or of the last heartbeat */
     bool useful;                   /* it has brought an answer, so the next back-off starts anew */
     uint64_t leave_ns; /* nothing new is sent, and it ends when all is answered, or then; 0: not */
@@ -363,7 +358,5 @@ void retry_stray(struct sluice_client *c, const struct request *r);
 
 /* reply.c: acts on one frame of the server. Returns 0, or as serve_run(). */
 int reply_take(struct sluice_client *c, const struct frame *f);
-/* Treats r, which counts as sent, as if the server had refused all its events. */
-void reply_refuse(struct sluice_client *c, struct request *r, uint32_t reason);
 
 #endif

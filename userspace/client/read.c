@@ -187,17 +187,16 @@ bool reading_ack(struct sluice_client *c, sluice_v1_Ack *ret)
 uint64_t reading_connected(struct sluice_client *c)
 {
     const uint32_t silence_ms = MAX(c->options.receipt_timeout_ms, 3 * HEARTBEAT_MS_MIN);
-    const bool has_heartbeats = c->connection.has_heartbeats;
     struct reading *r = c->reading;
 
     r->has_ended = r->has_begun = r->is_stale = r->probe_due = false;
     r->has_drained = true;
     if (c->group)
         sluice_group_connected(c, &r->request);
-    r->request.heartbeat_ms = has_heartbeats ? MIN(HEARTBEAT_MS, silence_ms / 3) : 0;
-    if (!has_heartbeats || has_name(r)) /* a backlog hides the lack of heartbeats */
+    r->request.heartbeat_ms = MIN(HEARTBEAT_MS, silence_ms / 3);
+    if (has_name(r)) /* a backlog hides the lack of heartbeats */
         keep_alive_client(c->connection.fd, silence_ms);
-    return has_heartbeats ? silence_ms * NS_PER_MS : 0;
+    return silence_ms * NS_PER_MS;
 }
 
 static void end(struct sluice_client *c, int status, const char *position)

@@ -217,25 +217,6 @@ static int receipt_take(struct sluice_client *c, const struct frame *f)
     return 0;
 }
 
-void reply_refuse(struct sluice_client *c, struct request *r, uint32_t reason)
-{
-    struct sluice_receipt out = { .status = outcomes_grow(c, r->events) };
-
-    r->sent_ns = clock_monotonic_ns();
-    if (r->attempts++ == 0)
-        r->first_sent_ns = r->sent_ns;
-    if (out.status == 0) {
-        for (uint32_t i = 0; i < r->events; i++)
-            c->outcome[i] = (struct sluice_outcome){ .reason = reason };
-        if (retry_later(c, r, 0))
-            return;
-        out.durability = (int)retry_durability(r, 0);
-        out.outcomes = r->events;
-        out.outcome = c->outcome;
-    }
-    client_complete(c, r, &out);
-}
-
 /* --- the other frames ----------------------------------------------------------------------- */
 
 static int welcome_take(struct sluice_client *c, const struct frame *f)
@@ -264,10 +245,6 @@ static int welcome_take(struct sluice_client *c, const struct frame *f)
     memcpy(c->type, welcome.types, sizeof(c->type));
     pthread_cond_broadcast(&c->room); /* a caller may wait with a batch that is too large now */
     pthread_mutex_unlock(&c->mutex);
-    c->connection.knows_cancels = welcome.knows_cancels;
-    c->connection.knows_feeds = welcome.knows_feeds;
-    c->connection.knows_groups = welcome.knows_groups;
-    c->connection.has_heartbeats = welcome.has_freshness;
     c->connection.freshness = welcome.freshness;
     c->connection.welcome = true;
     return 0;
@@ -308,7 +285,7 @@ static int error_take(struct sluice_client *c, const struct frame *f)
     snprintf(sentence, sizeof sentence, "%.280s: %s (error %d)", c->connection.peer,
              error.message[0] ? error.message : "an error without words", (int)error.code);
     if (on_refusal != NULL)
-        on_refusal(c->options.arg, fault_of_error(&error), sentence);
+        on_refusal(c->options.arg, error.kind, sentence);
     else
         client_say(c, 0, "%s", sentence);
     if (c->reading)

@@ -110,43 +110,6 @@ static void requests_sent(struct sluice_client *c, size_t bytes)
     pthread_mutex_unlock(&c->mutex);
 }
 
-/* Moves to the next length-delimited field with this number. */
-static bool next_field(struct wire *w, uint32_t wanted, struct wire *ret)
-{
-    const uint8_t *data;
-    uint32_t field, bytes;
-
-    while (wire_next_bytes(w, &field, &data, &bytes)) {
-        *ret = wire_init(data, bytes);
-        if (field == wanted)
-            return true;
-    }
-    return false;
-}
-
-static bool has_text(struct wire message, uint32_t field)
-{
-    struct wire text;
-
-    while (next_field(&message, field, &text))
-        if (wire_left(&text) > 0)
-            return true;
-    return false;
-}
-
-/* Does r have a cancel or a correction? A node of an earlier release would store it as a trade. */
-static bool amends_trades(const struct request *r)
-{
-    struct wire batch = { r->data + FRAME_BATCH_HEAD_MAX, r->frame + r->bytes }, event, trade;
-
-    while (next_field(&batch, sluice_v1_EventBatch_events_tag, &event))
-        while (next_field(&event, sluice_v1_Event_trade_tag, &trade))
-            if (has_text(trade, sluice_v1_Trade_cancels_tag) ||
-                has_text(trade, sluice_v1_Trade_corrects_tag))
-                return true;
-    return false;
-}
-
 /* Finds the next requests' bytes. A request that this server must not get is answered here.
  * If the connection is to be left, or a report is next, only a request that was begun is finished,
  * because TLS may have more of it in a record that is half sent. */
@@ -169,7 +132,7 @@ static int requests_gather(struct sluice_client *c, struct iovec *iov)
             status = -EMSGSIZE;
         else if (left == 0 && offset == 0 && c->is_stale && c->is_stale(c->options.arg, r->user))
             status = -ETIME;
-        if (status < 0 || (!conn->knows_cancels && offset == 0 && amends_trades(r))) {
+        if (status < 0) {
             if (n == 0)
                 held = r;
             break;
@@ -178,18 +141,13 @@ static int requests_gather(struct sluice_client *c, struct iovec *iov)
                                    .iov_len = r->bytes - offset };
         left -= left < r->bytes - offset ? left : r->bytes - offset;
     }
-    if (held && status == 0)
-        c->unsent = held->next;
     c->asleep = n == 0 && !held;
     pthread_mutex_unlock(&c->mutex);
     if (held) {
         struct sluice_receipt receipt = { .status = status };
 
         assert(c->connection.offset == 0);
-        if (status < 0)
-            client_complete(c, held, &receipt);
-        else
-            reply_refuse(c, held, sluice_v1_Reason_UPGRADE_UNFINISHED);
+        client_complete(c, held, &receipt);
         return -EAGAIN;
     }
     return n;

@@ -63,8 +63,8 @@ extern "C" {
 #define SLUICE_VERSION "0.9.0"
 
 /* Later releases may append members to the structs. The symbol of a function that takes one of your
- * structs names the layout, so a compiled object also works with a later library. Fill in a struct
- * and pass it to the library in code that was compiled with the same header. */
+ * structs names the layout, so an object that was compiled with another layout does not link. Fill
+ * in a struct and pass it to the library in code that was compiled with the same header. */
 #define SLUICE_SYMBOL(name) __asm__(#name "_0_9")
 
 struct sluice_client;
@@ -337,7 +337,7 @@ struct sluice_member {
     /* -ENOENT: retention has removed events, `shares` has bit i set if share i may lack some, and
      * the member continues. -EIDRM: events that the group has read are withdrawn, no on_withdrawal
      * has undone them, and the member continues. Any other status is the member's end, so call
-     * sluice_close() on another thread. -EINVAL: the nodes have no groups, or refuse this member;
+     * sluice_close() on another thread. -EINVAL: the nodes refuse this member;
      * -EACCES, -EPROTO: the client is refused; -ECANCELED: a callback has ended the member. */
     void (*on_error)(void *arg, int status, const char *message, uint64_t shares);
     /* Precedes the batches of an assignment, and returns as on_batch. Without it, a rollback is
@@ -352,7 +352,7 @@ struct sluice_member {
 
 /* As sluice_subscribe(), for a member. sluice_close() leaves the group. */
 int sluice_join(struct sluice_client **ret, const struct sluice_options *options,
-                const struct sluice_member *member) __asm__("sluice_join_0_9");
+                const struct sluice_member *member) SLUICE_SYMBOL(sluice_join);
 
 /* Reports that the member has dealt with all events of an assignment up to the position of a batch
  * or an event. Any thread; does not wait. -ESTALE: the assignment has ended, so its uncommitted
@@ -371,7 +371,7 @@ void sluice_stop_retrying(struct sluice_client *c);
 
 /* The number of an event type, by its name (`sluice config set type.NAME NUMBER`, or trade, quote
  * and orderbook), in either case of letters. The server sends the names after connecting: -ENOTCONN
- * before the first time, -ENOENT when it has no such type. Servers of release 0.1 send no names.
+ * before the first time, -ENOENT when it has no such type.
  * "bar" is a type of your own if one has that name, and else the built-in one; "_bar" always is. */
 int sluice_type(struct sluice_client *c, const char *name);
 

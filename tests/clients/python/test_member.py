@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 import sluice
-from sluice import _group, _protobuf as pb
+from sluice import _group, _protobuf as pb, _subscription
 from sluice_node import WAIT_S, ev, frames, varint, wait_until, wire
 from tcp_relay import has_unacknowledged_data
 
@@ -47,7 +47,7 @@ class ScriptedNode:
         written = [wire.ServerFrame(**body).SerializeToString() for body in bodies]
         self.peer.sendall(b"".join(varint(len(frame)) + frame for frame in written))
 
-    def serve(self, *script: Json, knows_groups: bool = True) -> Future[list[Any]]:
+    def serve(self, *script: Json) -> Future[list[Any]]:
         """Sends these frames to the next member. The result has all its Acks."""
         def run() -> list[Any]:
             acks = []
@@ -55,8 +55,7 @@ class ScriptedNode:
                 self.peer.settimeout(WAIT_S)
                 for frame in map(wire.ClientFrame.FromString, frames(self.peer)):
                     if frame.HasField("hello"):
-                        self.send({"welcome": {"frame_bytes_max": 1000, "batch_events_max": 10,
-                                               "knows_groups": knows_groups}})
+                        self.send({"welcome": {"frame_bytes_max": 1000, "batch_events_max": 10}})
                     elif frame.HasField("subscribe"):
                         self.requests.append(frame.subscribe)
                         self.send(*({"events": body} for body in script))
@@ -67,7 +66,8 @@ class ScriptedNode:
 
 
 @pytest.fixture
-def node() -> Iterator[ScriptedNode]:
+def node(monkeypatch: pytest.MonkeyPatch) -> Iterator[ScriptedNode]:
+    monkeypatch.setattr(_subscription, "SILENCE_S_MAX", WAIT_S)  # the node sends no heartbeats
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor(1) as thread:
         listener.settimeout(WAIT_S)
         yield ScriptedNode(listener, thread)
@@ -143,9 +143,6 @@ def test_nothing_is_committed_unless_on_assign_has_run(node: ScriptedNode, on_as
 
 
 def test_errors_name_their_cause(node: ScriptedNode) -> None:
-    node.serve(knows_groups=False)
-    with pytest.raises(sluice.RequestError, match="release 0.7"):
-        list(node.subscribe())
     for argument, value in {"after": "1-2-0", "end": "now", "share": 0, "stall_s": 0, "shares": -1,
                             "last_generation": "1-2-0"}.items():
         with pytest.raises(sluice.RequestError, match=argument):

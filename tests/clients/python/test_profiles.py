@@ -66,4 +66,4 @@ def test_mutated_profiles_and_events_cause_no_other_exception() -> None:
         with contextlib.suppress(sluice.RequestError):
             _profile.parse("".join(text), Path("profile.yaml"))
         for encoded in _rows.chunk_of([_rows.encode_event(bytes(event), rules)], 0, rules).events:
-            assert _rows.source_of(encoded) and _rows.amends(encoded) in (True, False)
+            assert _rows.source_of(encoded)

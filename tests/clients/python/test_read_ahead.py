@@ -44,6 +44,7 @@ class ScriptedNode:
 def node(monkeypatch: pytest.MonkeyPatch) -> Iterator[ScriptedNode]:
     monkeypatch.setattr(_subscription, "ACK_S", -1)  # checks the connection before each event
     monkeypatch.setattr(_subscription, "FINISH_S", 0.01)
+    monkeypatch.setattr(_subscription, "SILENCE_S_MAX", WAIT_S)  # the node sends no heartbeats
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.settimeout(WAIT_S)
         yield ScriptedNode(listener)

@@ -14,7 +14,7 @@ function assign(peer, generation) {
 }
 
 async function admit(node, generation) {
-  const peer = await node.accept({ knowsGroups: true });
+  const peer = await node.accept();
   peer.request = (await peer.frame()).subscribe;
   assign(peer, generation);
   return peer;
@@ -122,10 +122,9 @@ test('a batch grows beyond two frames, and its last frame stays unfinished', asy
   assert.equal(await peer.frame(), undefined);
 });
 
-test('a node without groups and options that exclude a group are named', async (t) => {
+test('options that exclude a group are named', async (t) => {
   const node = await fakeNode(t);
   const connect = (options) => Consumer.connect({ addresses: node.address, name: 'n', group: true, ...options });
-  await Promise.all([node.accept(), assert.rejects(connect(), /RequestError: groups need release 0.7/)]);
   for (const wrong of [
     { after: '' }, { to: 'now' }, { share: 0 }, { shares: 65 }, { name: undefined }, { onRollback() {} },
     { batchMs: 300_000 }, { onAssign() {}, group: false }, { lastGeneration: '1-2-0' },

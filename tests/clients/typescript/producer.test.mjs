@@ -97,13 +97,6 @@ test('an inconsistent receipt confirms nothing, and the same bytes are sent agai
   assert.deepEqual((await (await node.accept()).batch()).events, events);
 });
 
-test('a node that would store a cancel as a trade does not get it', async (t) => {
-  const { peer, producer, send } = await start(t, {}, { knowsCancels: false });
-  await assert.rejects(producer.send({ type: 'cancel', source: 's', cancels: '1' }), { reason: 'UPGRADE_UNFINISHED' });
-  send('a');
-  await accepts(peer, 'a');
-});
-
 test('at the deadline, only an event that was sent may be stored', async (t) => {
   const { advance, peer, producer, send } = await start(t, { windowEvents: 1, deadlineMs: 1000 });
   const [a, b] = send('ab');

@@ -270,10 +270,10 @@ def test_recheck_ends():
     lose(bucket_of(node), records[1])
     shutil.rmtree(os.path.join(node.data, "signed"))
     with node:
-        wait_until(lambda: any("could not read the archive" in n for n in node.status().notes), "the status says it")
+        wait_until(lambda: any("could not read the archive" in n for n in node.status_notes()), "the status says it")
         give_up(node, records[1])
         node.heard("archive_rechecked")
-        expect_equal([n for n in node.status().notes if "checkpoint" in n], [], "notes")
+        expect_equal([n for n in node.status_notes() if "checkpoint" in n], [], "notes")
         expect(not os.path.exists(node.data + "/signed/unchecked"), "nothing is left to check")
 
 

@@ -233,7 +233,7 @@ def test_forged_node_and_bucket(one):
     forge(forged, one.records[1], CHANGES["altered"])
     with Node("forged", **{**EAGER, **SIGNING}, archive__url=bucket) as node:
         node.heard("checkpoint_differs")
-        wait_until(lambda: any(n.startswith("checkpoint differs") for n in node.status().notes), "the status says it")
+        wait_until(lambda: any(n.startswith("checkpoint differs") for n in node.status_notes()), "the status says it")
         node.set("log.packs", "on")
         archived(node, send(node, "d"))
         expect_equal(node.json("audit", "checkpoint"), one.notes[-1], "the newest checkpoint")
@@ -247,7 +247,7 @@ def test_bucket_and_retention():
     written("named.key", "no key")
     with Node("pruned", **{**EAGER, **SIGNING}, archive__url=bucket, audit__key_file=key) as node:
         first = send(node, "a")
-        wait_until(lambda: any("not an Ed25519 key" in n for n in node.status().notes), "the status names the key")
+        wait_until(lambda: any("not an Ed25519 key" in n for n in node.status_notes()), "the status names the key")
         subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", key], check=True)
         notes = [signed(node, first)]
         archived(node, first)
@@ -378,7 +378,7 @@ def test_shared_key():
     c.init(1)
     c.healthy()
     record = send(c.leader(), "a")
-    wait_until(lambda: any("the same key as node" in n for n in c[4].status().notes), "the status names the key")
+    wait_until(lambda: any("the same key as node" in n for n in c[4].status_notes()), "the status names the key")
     expect_equal(len(signed(c[4], record)["signers"]), 1, "signatures")
     c.stop()
 

@@ -74,7 +74,7 @@ def test_pack_missing():
     os.remove(sorted(glob.glob(bucket + "/packs/*"))[1])
     os.rename(os.path.join(node.data, "signed"), os.path.join(WORK, "signed.gone"))
     with node:
-        wait_until(lambda: any("could not read the archive" in n for n in node.status().notes), "the status says it")
+        wait_until(lambda: any("could not read the archive" in n for n in node.status_notes()), "the status says it")
         expect_equal(signed(node, send(node, "f"))["size"], 3 * EVENTS + 1500, "the size")
 
 
@@ -113,12 +113,12 @@ def test_tiles_from_bucket():
             new.cli("audit", "check", proof, "--key", keys_of(new))
         new.cli("audit", "consistent", written("early", notes[0]["note"]), written("late", last["note"]), "--key",
                 keys_of(new))
-        wait_until(lambda: any("could not read the archive" in n for n in new.status().notes), "the status says it")
+        wait_until(lambda: any("could not read the archive" in n for n in new.status_notes()), "the status says it")
         for path in glob.glob(away + "/*"):
             shutil.move(path, bucket + "/packs")
         new.heard("archive_rechecked")
         expect_equal([new.json("audit", "checkpoint", str(n["index"])) for n in notes], notes, "the checkpoints")
-        expect_equal([n for n in new.status().notes if "checkpoint" in n], [], "notes")
+        expect_equal([n for n in new.status_notes() if "checkpoint" in n], [], "notes")
         expect(not os.path.exists(new.data + "/signed/unchecked"), "nothing is left to check")
         published(bucket + "-new", 4)
 

@@ -20,7 +20,7 @@ def list_all(cluster, **more):
 
 
 def waits(node, words):
-    wait_until(lambda: words in " ".join(node.status().notes), "node %d says %r" % (node.number, words))
+    wait_until(lambda: words in " ".join(node.status_notes()), "node %d says %r" % (node.number, words))
     expect_equal(node.status().role, "waiting", "its role")
     text = node.cli("cluster", "status", code=1).stdout.decode()
     expect(words in text and "cluster init" not in text, text)
@@ -50,7 +50,7 @@ def test_two_regions():
     waits(cluster[7], "has a cluster already")
     cluster[1].insist("cluster", "add", cluster[7].place)
     cluster.together()
-    expect("has a cluster" not in " ".join(cluster[7].status().notes), "a member waits no more")
+    expect("has a cluster" not in " ".join(cluster[7].status_notes()), "a member waits no more")
 
     for node in cluster:
         node.kill()

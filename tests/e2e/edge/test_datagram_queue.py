@@ -30,7 +30,7 @@ def spilled(node: Node) -> int:
 def send(node: Node, numbers: range) -> None:
     """Sends trades of about 128 bytes without ids, as fast as the node reads them."""
     before = delivered(node)
-    burst = 200 if "rmem_max" in str(node.status().notes) else 20_000  # what its socket holds
+    burst = 200 if "rmem_max" in str(node.status_notes()) else 20_000  # what its socket holds
     with socket.socket(type=socket.SOCK_DGRAM) as s:
         for sent, n in enumerate(numbers, 1):
             s.sendto(trade("udp", b"", n, padding=70), ("127.0.0.1", node.port))

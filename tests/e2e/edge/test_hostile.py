@@ -32,7 +32,7 @@ def test_descriptors():
         expect(len(os.listdir("/proc/%d/fd" % node.process.pid)) < 128, "no descriptor is left")
         for s in crowd:
             s.close()
-    expect(any("RLIMIT_NOFILE" in note for note in node.status().notes), "status says nothing of it")
+    expect(any("RLIMIT_NOFILE" in note for note in node.status_notes()), "status says nothing of it")
     node.ledger()
     node.stop()
     node.verify()

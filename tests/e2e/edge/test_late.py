@@ -70,14 +70,14 @@ def load_beside_a_feed(node, leader):
             wait_until(lambda: late_count(node) > before, "old events are with the cluster")
             for n in range(LIVE):
                 expect_equal(live.batch([trade("live", b"%d" % n)]).accepted, 1, "accepted of the live feed")
-            expect(any("too old" in note for note in node.status().notes), "a note:", node.status().notes)
+            expect(any("too old" in note for note in node.status_notes()), "a note:", node.status_notes())
             expect_equal(node.json("ledger")["events"]["total"]["inFlight"], OLD * EACH + 1, "events that wait")
         for n in range(OLD):
             r = backfill.receipt()
             expect_equal((r.request, r.accepted), (n + 1, EACH), "the receipts of old events, in order")
         expect_equal(backfill.receipt().accepted, 1, "accepted of what was behind them")
         expect_equal(backfill.batch(batches[3]).duplicates, EACH, "duplicates, when old events come again")
-        expect(any("too old" in note for note in node.status().notes), "a note, also when none waits any more")
+        expect(any("too old" in note for note in node.status_notes()), "a note, also when none waits any more")
     node.ledger()
     keys = [event_key(raw) for _, _, raw in leader.tail()]
     sent = {"live": [b"%d" % n for n in range(LIVE)],

@@ -136,8 +136,6 @@ def test_narrow() -> None:
         expect_equal([(w.get("symbol"), w.get("types"), "to" in w, "time" in w) for w in listed],
                      [("A", None, True, True), (None, [1, 2, 3], False, True)], listed)
         expect(b"uid %d  only symbol A, from " % os.getuid() in node.cli("withdraw", "list").stdout, "the table")
-        older = next(node.ask(admin.AdminRequest(withdraw={"kind": "LIST"}))).withdraw
-        expect_equal({w.source for w in older.withdrawals}, {"part of file"}, "the list for release 0.5")
         node.cli("backup", backup := node.home + "/backup")
     node.cli("restore", "--from", backup, "--to", restored := node.home + "/restored")
     expect_equal(answers(node, "--dir", restored), before, "the answers of a restored backup")

@@ -73,20 +73,12 @@ def on_hosts(name):
     return {f"hosts/{host.name}/{name}" for host in (OUT / "hosts").iterdir()}
 
 
-def test_only_new_deployments_retry_forever() -> None:
-    """The `sluice` of release 0.5 refuses a profile with that key, or with `http`."""
-    profiles = {p: p.read_text() for p in OUT.glob("clients/*/profile.yaml")}
-    assert {yaml.safe_load(text)["retry"] for text in profiles.values()} == {"forever"}
-    for path, text in profiles.items():
-        for node in yaml.safe_load(text)["nodes"]:
+def test_profiles_retry_forever_and_name_the_http_ports() -> None:
+    profiles = [yaml.safe_load(p.read_text()) for p in OUT.glob("clients/*/profile.yaml")]
+    assert {profile["retry"] for profile in profiles} == {"forever"}
+    for profile in profiles:
+        for node in profile["nodes"]:
             assert node["http"] == "https://" + node["ingest"].replace(":7400", ":7480")
-            text = text.replace(', http: "%s"' % node["http"], "")
-        path.write_text(text.replace("retry: forever\n", ""))
-    assert changed() == set()
-    with min(profiles).open("a") as one:
-        one.write("retry: forever\n")
-    deploy(SAMPLE)
-    assert {p: p.read_text() for p in profiles} == profiles
 
 
 def test_another_run_changes_only_what_the_file_has():
@@ -132,7 +124,7 @@ def test_no_clients_certificate_ends_long_before_those_of_the_nodes():
     assert changed() == {"clients/dashboards/client.crt", "secrets/issued"}
 
 
-def test_a_folder_of_release_0_4_stays_readable_for_it_until_a_client_leaves():
+def test_a_folder_without_a_monitor_keeps_its_access_until_a_client_leaves():
     def identities(text):
         deploy(text)
         return yaml.safe_load((HOST / "identities.yaml").read_text())
@@ -141,20 +133,6 @@ def test_a_folder_of_release_0_4_stays_readable_for_it_until_a_client_leaves():
     assert identities(SAMPLE)["*"] == {"sources": []}
     later = identities(SAMPLE.replace("[dashboards]", "[]"))
     assert later["*"]["certificates"] == "refused" and later["prometheus"]["role"] == "reader"
-
-
-def test_a_folder_that_release_0_4_can_no_longer_read_gets_one_warning():
-    def warns(*options):
-        done = subprocess.run([BIN + "/sluice", "deploy", "prod.yaml", *options], capture_output=True, check=True)
-        return b"0.4 refuses the whole file" in done.stderr
-
-    assert not warns("--out", "new")
-    for file, text in ((OUT / "secrets/monitor", ""),
-                       (pathlib.Path("prod.yaml"), SAMPLE.replace("[dashboards]", "[]"))):
-        (OUT / "secrets/monitor").unlink()
-        assert not warns()
-        file.write_text(text)
-        assert [warns("--dry-run"), warns(), warns()] == [True, True, False]
 
 
 def test_new_hosts_in_all_lines_are_refused():

@@ -1,14 +1,10 @@
 """test_jobs.py - a background job that fails is a problem and a metric, and an idle node's jobs write nothing."""
-import json
 import pathlib
-import subprocess
 
-import pytest
 import requests
 
 from archive_rig import send
 from job_rig import delay, folder, held, hold, holdable, release
-from releases import earlier, needs_releases
 from sluice_node import WAIT_S, Node, expect, expect_equal, free_port, wait_until
 
 
@@ -110,7 +106,7 @@ def with_extra_jobs(name: str, **settings: str) -> Node:
 
 
 def test_many_jobs_are_all_shown() -> None:
-    """the status, the metrics and the problems cover more jobs than StatusResponse has room for"""
+    """the status, the metrics and the problems cover more jobs than one page has room for"""
     address, extra = "127.0.0.1:%d" % free_port(), ["extra%d" % n for n in range(1, 41)]
     with with_extra_jobs("many", http__listen=address) as node:
         node.cli("wait", "--ready")
@@ -120,25 +116,4 @@ def test_many_jobs_are_all_shown() -> None:
         metrics = requests.get("http://%s/metrics" % address, timeout=WAIT_S).text
         expect_equal(metrics.count('sluice_job_problem{name="extra'), 40, "the jobs in the metrics")
         problems = requests.get("http://%s/problems" % address, timeout=WAIT_S).text
-        expect("extra40" in problems and "omits" not in problems, "the console's problems:", problems)
-
-
-@needs_releases
-@pytest.mark.parametrize("release", ["0.4", "0.5"])
-def test_many_jobs_beside_earlier_releases(release: str) -> None:
-    """the commands of 0.4 and 0.5 read a node with over 40 jobs, and this command reads the jobs of their nodes"""
-    command = earlier(release, "sluice") + "/sluice"
-    with with_extra_jobs("many-" + release) as node:
-        def run(*words: str) -> bytes:
-            return subprocess.check_output([command, *words, "--socket", node.socket], timeout=WAIT_S)
-
-        wait_until(lambda: "extra40" in failing(node), "the failing job is a problem")
-        jobs = json.loads(run("status", "--json"))["jobs"]
-        expect_equal((len(jobs), jobs[0]["name"]), (24, "extra40"), "the number of jobs, and the first")
-        for words in (["status"], ["top", "--once", "--interval", "10"]):
-            expect(b"this status omits" in run(*words), "no note about the other jobs:", *words)
-    old = Node("old-" + release)
-    old.binaries = earlier(release)
-    with old:
-        job(old, "ledger")
-        expect_equal(old.cli("query", "--count").stdout, b"0\n", "a query that asks for its progress")
+        expect("extra40" in problems, "the console's problems:", problems)

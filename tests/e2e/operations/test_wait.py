@@ -18,7 +18,6 @@ import requests
 from archive_rig import send, send_large, state
 from job_rig import held, hold, holdable, reached, release
 from proof_rig import keys, prove
-from releases import earlier, needs_releases
 from sluice_cluster import Cluster, Pki
 from sluice_node import BIN, WAIT_S, WORK, Node, admin, expect, expect_equal, free_port, places, trade, wait_until
 from table_rig import files
@@ -191,15 +190,6 @@ def test_restart():
         node.start()
         ends_with(process, 0)
         expect(state(node).safe_index >= index, "the record is not in the bucket")
-
-
-@needs_releases
-def test_earlier_release():
-    node = Node("earlier", **SMALL)
-    node.binaries = earlier("0.4")
-    with node:
-        node.cli("wait", "--ready", "--healthy")
-        expect(b"before 0.5" in node.cli("wait", "--for", "applied", code=4).stderr, "the sentence")
 
 
 @pytest.fixture(scope="module")

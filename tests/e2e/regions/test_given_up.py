@@ -92,7 +92,7 @@ def test_prune_without_archive(leader):
     c[leader].set("gaps.wait_ms", "501")  # retention makes a plan after each change of the settings
     wait_until(lambda: count(c[1]) == count(c[6]) != b"", "both nodes have the same events")
     expect(LARGE <= int(count(c[6])) < 20 * LARGE, "the cluster has pruned, and no further than before")
-    wait_until(lambda: "taken back a prune" not in str(c[1].status().notes), "node 1 lacks nothing")
+    wait_until(lambda: "taken back a prune" not in str(c[1].status_notes()), "node 1 lacks nothing")
     if leader == 6:
         c[6].cli("audit", "verify", c[6].data, "--checkpoint", signed, "--key", keys(c[6]))
     c.stop()

@@ -11,7 +11,6 @@ the choices of a run, not its timing. pytest runs the tests: see tests/conftest.
 import atexit
 import contextlib
 import ctypes
-import errno
 import json
 import os
 import random
@@ -550,8 +549,13 @@ class Node:
         raise EOFError
 
     def jobs(self) -> list:
-        """All jobs. status() has at most 24."""
-        request, jobs = admin.AdminRequest(status_page=admin.StatusPageRequest()), []
+        return [item.job for item in self.status_items() if item.HasField("job")]
+
+    def status_notes(self) -> list[str]:
+        return [item.note.text for item in self.status_items() if item.HasField("note")]
+
+    def status_items(self) -> list:
+        request, items = admin.AdminRequest(status_page=admin.StatusPageRequest()), []
         with socket.socket(socket.AF_UNIX) as s:
             s.settimeout(WAIT_S)
             s.connect(self.socket)
@@ -559,12 +563,10 @@ class Node:
             while True:
                 s.sendall(varint(request.ByteSize()) + request.SerializeToString())
                 response = admin.AdminResponse.FromString(next(responses))
-                if response.code == errno.EBADMSG:  # a node before 0.6
-                    return list(self.status().jobs)
                 expect(not response.error, response.error)
-                jobs += [item.job for item in response.status_page.items if item.HasField("job")]
+                items += response.status_page.items
                 if response.status_page.next == 0:
-                    return jobs
+                    return items
                 request.status_page.first = response.status_page.next
 
     def tail(self, first=1, **more):

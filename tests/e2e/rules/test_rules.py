@@ -273,7 +273,7 @@ def test_descriptors_kept():
     def connections(enabled):
         crowded = Node("crowded-" + enabled, rules__enabled=enabled, ingest__workers=1, ingest__tcp__backlog=16)
         crowded.start(["prlimit", "--nofile=4096"])
-        note, = [n for n in crowded.status().notes if "RLIMIT_NOFILE" in n]
+        note, = [n for n in crowded.status_notes() if "RLIMIT_NOFILE" in n]
         crowded.stop()
         return int(re.search(r"(\d+) of 4096 TCP", note).group(1))
     expect_equal(connections("false") - connections("true"), 4096 // 16, "connections that producers give up")

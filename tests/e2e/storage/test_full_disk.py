@@ -346,12 +346,12 @@ def test_region_is_away():
     done = leader.insist("log", "prune", "--before", str(load.indexes[-1]), "--yes")
     expect(b"cluster remove N --dead" in done.stdout, done.stdout)
     for m in cluster.running():
-        wait_until(lambda: any("cluster remove N --dead" in n for n in m.status().notes), "the status says so")
+        wait_until(lambda: any("cluster remove N --dead" in n for n in m.status_notes()), "the status says so")
     oldest = segments(leader)[0]
     for number in 4, 5:
         leader.insist("cluster", "remove", str(number), "--dead", "--yes")
     wait_until(lambda: oldest not in segments(leader), "the segments are removed")
-    expect(not any("other region" in n for n in leader.status().notes), "the note is gone")
+    expect(not any("other region" in n for n in leader.status_notes()), "the note is gone")
     cluster.stop()
 
 

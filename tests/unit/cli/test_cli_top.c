@@ -33,6 +33,16 @@ static void add_member(struct fixture *x, uint32_t node, const char *role, uint6
     m->status.last_index = m->status.commit_index = last;
 }
 
+static void add_problem(struct fixture *x, const char *text)
+{
+    sluice_v1_ClusterStatusResponse *c = &x->fake.cluster.status;
+    sluice_v1_Problem *p = &c->problems.problems[c->problems.problems_count++];
+
+    c->has_problems = true;
+    p->severity = sluice_v1_Problem_Severity_CRITICAL;
+    strcpy(p->text, text);
+}
+
 static void one_picture_has_all(void **state)
 {
     struct fixture *x = *state;
@@ -40,6 +50,7 @@ static void one_picture_has_all(void **state)
     add_member(x, 7, "leader", 1000);
     add_member(x, 8, "follower", 958);
     add_member(x, 9, NULL, 0);
+    add_problem(x, "2 of 3 voters are up");
     serve(x, true);
     assert_int_equal(sluice(x, "top --once --interval 10"), 0);
     has("dev, node 7 fake, region 0 here, leader");
@@ -57,9 +68,9 @@ static void a_name_cannot_drive_the_terminal(void **state)
 {
     struct fixture *x = *state;
 
-    strcpy(x->fake.cluster.status.refuses, "\033]0;mine\007 \x9b"
-                                           "2J \xc2\x9b"
-                                           "2J \xc3\xa4");
+    add_problem(x, "\033]0;mine\007 \x9b"
+                   "2J \xc2\x9b"
+                   "2J \xc3\xa4");
     serve(x, true);
     assert_int_equal(sluice(x, "top --once --interval 10"), 0);
     has("PROBLEM: ?]0;mine? ?2J ?2J \xc3\xa4\n");

@@ -78,9 +78,9 @@ static void start(struct program how, const char *addresses)
     assert_int_equal(sluice_join(&client, &o, &m), 0);
 }
 
-static void greet(struct server *s, bool knows_groups)
+static void greet(struct server *s)
 {
-    const sluice_v1_Welcome welcome = { .protocol = 1, .knows_groups = knows_groups };
+    const sluice_v1_Welcome welcome = { .protocol = 1 };
     uint8_t frame[64];
     struct frame f;
 
@@ -95,7 +95,7 @@ static void expect_join(const char *generation, const char *committed)
     pb_istream_t in;
     struct frame f;
 
-    greet(&server, true);
+    greet(&server);
     assert_true(server_read(&server, &f));
     in = pb_istream_from_buffer(f.body, f.body_bytes);
     assert_true(pb_decode(&in, sluice_v1_Subscribe_fields, &q) && q.has_group);
@@ -267,26 +267,6 @@ static void an_event_of_another_share_ends_the_connection(void **state)
     assert_int_equal(program.batches, 0);
 }
 
-static void a_node_without_groups_gets_no_subscription(void **state)
-{
-    start((struct program){ 0 }, server.address);
-    greet(&server, false);
-    expect_end(-EINVAL);
-}
-
-static void a_node_without_groups_is_passed_over(void **state)
-{
-    struct server old = { 0 };
-    char both[80];
-
-    server_listen(&old);
-    snprintf(both, sizeof both, "%s,%s", old.address, server.address);
-    start((struct program){ 0 }, both);
-    greet(&old, false);
-    expect_join("", "");
-    server_end(&old);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -298,8 +278,6 @@ int main(void)
         cmocka_unit_test_teardown(a_failed_on_assign_ends_the_member, leave),
         cmocka_unit_test_teardown(a_rollback_without_on_assign_is_a_warning, leave),
         cmocka_unit_test_teardown(an_event_of_another_share_ends_the_connection, leave),
-        cmocka_unit_test_teardown(a_node_without_groups_gets_no_subscription, leave),
-        cmocka_unit_test_teardown(a_node_without_groups_is_passed_over, leave),
     };
 
     return cmocka_run_group_tests(tests, client_rig_setup, client_rig_teardown);

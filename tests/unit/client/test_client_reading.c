@@ -89,7 +89,9 @@ static struct sluice_client *subscribe(const char *after)
     return c;
 }
 
-/* Accepts and welcomes a client. Without freshness, the server is of a release before 0.6. */
+static const sluice_v1_Freshness current = { .epoch = 2 }, stale = { .lag_ms = 15000, .epoch = 2 };
+
+/* Accepts and welcomes a client. */
 static void greet(struct server *s, const sluice_v1_Freshness *freshness)
 {
     sluice_v1_Welcome welcome = { .protocol = 1, .epoch = 2 };
@@ -97,9 +99,8 @@ static void greet(struct server *s, const sluice_v1_Freshness *freshness)
     uint8_t frame[128];
     struct frame f;
 
-    welcome.has_freshness = freshness != NULL;
-    if (freshness != NULL)
-        welcome.freshness = *freshness;
+    welcome.has_freshness = true;
+    welcome.freshness = *freshness;
     server_accept(s);
     assert_true(server_read(s, &f));
     assert_int_equal(frame_get_hello(&hello, &f), 0);
@@ -122,7 +123,7 @@ static const sluice_v1_Subscribe *asked_at(struct server *s, const sluice_v1_Fre
     return &q;
 }
 
-static const sluice_v1_Subscribe *asked(void) { return asked_at(&server, NULL); }
+static const sluice_v1_Subscribe *asked(void) { return asked_at(&server, &current); }
 
 /* n events of 100 bytes that begin with `byte`. */
 static void send_events(unsigned n, uint8_t byte, const char *position, bool end)
@@ -537,8 +538,6 @@ static void no_ack_is_sent_before_the_name_is_granted(void **state)
     server_drop(&server);
 }
 
-static const sluice_v1_Freshness current = { .epoch = 2 }, stale = { .lag_ms = 15000, .epoch = 2 };
-
 static void send_heartbeat(const sluice_v1_Freshness *freshness)
 {
     const sluice_v1_Events events = { .has_heartbeat = true, .heartbeat = *freshness };
@@ -577,7 +576,7 @@ static void a_silent_server_is_left(void **state)
     struct sluice_client *c = subscribe_at_two(&other, 1);
 
     assert_int_equal(asked_at(&server, &current)->heartbeat_ms, 1000);
-    assert_int_equal(asked_at(&other, NULL)->heartbeat_ms, 0);
+    assert_int_equal(asked_at(&other, &current)->heartbeat_ms, 1000);
     sluice_close(c);
     server_drop(&server);
     server_end(&other);
@@ -587,7 +586,7 @@ static void a_silent_server_is_left(void **state)
 static void moves(const sluice_v1_Freshness *own, const sluice_v1_Freshness *no_better,
                   const sluice_v1_Freshness *better)
 {
-    const sluice_v1_Freshness *passed[] = { NULL, &(sluice_v1_Freshness){ .epoch = 1 }, no_better };
+    const sluice_v1_Freshness *passed[] = { own, &(sluice_v1_Freshness){ .epoch = 1 }, no_better };
     struct server other = { 0 };
     struct sluice_client *c = subscribe_at_two(&other, UINT32_MAX);
     struct frame f;

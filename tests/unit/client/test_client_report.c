@@ -56,9 +56,7 @@ static void answer(uint64_t request, sluice_v1_FeedAnswer_Result result)
 
 static void greet(void)
 {
-    const sluice_v1_Welcome welcome = { .protocol = 1,
-                                        .frame_bytes_max = SMALL_FRAME,
-                                        .knows_feeds = true };
+    const sluice_v1_Welcome welcome = { .protocol = 1, .frame_bytes_max = SMALL_FRAME };
     uint8_t buf[128];
 
     server_accept(&server);
@@ -126,7 +124,9 @@ static void reports_fit_their_node_and_get_their_own_answers(void **state)
     server_drop(&server);
     expect_status(-EAGAIN);
     server_welcome(&server);
-    assert_int_equal(sluice_feed_report(c, &report, -1, NULL), -EOPNOTSUPP);
+    begin_call(c);
+    answer(read_report()->request, sluice_v1_FeedAnswer_Result_UNSUPPORTED);
+    expect_status(-EOPNOTSUPP);
     client_give_up(c);
 }
 

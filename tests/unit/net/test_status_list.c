@@ -1,5 +1,5 @@
 /*
- * test_status_list.c - the status's lists arrive whole in pages, and StatusResponse stays frozen.
+ * test_status_list.c - the status's lists arrive whole in pages, and StatusResponse does not grow.
  */
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,8 +14,8 @@
 #include "net/fault.h"
 #include "net/status_list.h"
 
-/* That of release 0.5, and the numbers `backfilled` and `dismissed`, which old decoders skip. */
-#define LAYOUT_OF_0_5 UINT64_C(0x4a2851d745375805)
+/* The last release's commands cannot decode a longer list or text. */
+#define LAYOUT_RELEASED UINT64_C(0x4a2851d745375805)
 
 /* Hashes the number, type and limits of each field, also in the messages within (FNV-1a). */
 static uint64_t hash_layout(uint64_t hash, const pb_msgdesc_t *message)
@@ -34,9 +34,9 @@ static uint64_t hash_layout(uint64_t hash, const pb_msgdesc_t *message)
     return hash;
 }
 
-static void status_response_is_as_in_release_0_5(void **state)
+static void status_response_is_as_in_the_last_release(void **state)
 {
-    if (hash_layout(0, sluice_v1_StatusResponse_fields) != LAYOUT_OF_0_5)
+    if (hash_layout(0, sluice_v1_StatusResponse_fields) != LAYOUT_RELEASED)
         fail_msg("StatusResponse or a message within it has changed; add to StatusItem instead");
 }
 
@@ -107,35 +107,12 @@ static void a_client_gets_only_its_sections(void **state)
     status_list_fini(&l);
 }
 
-static void the_frozen_response_has_failing_jobs_first_and_says_what_it_omits(void **state)
-{
-    static sluice_v1_StatusResponse full, overfull;
-    struct status_list l = list_of(24, 16);
-
-    status_list_to_frozen(&l, &full);
-    assert_int_equal(full.jobs_count, 24);
-    assert_string_equal(full.notes[15], "note 15");
-    status_list_fini(&l);
-
-    l = list_of(40, 17);
-    l.jobs[30].paused = true;
-    strcpy(l.jobs[39].problem, "job_failing");
-    status_list_to_frozen(&l, &overfull);
-    assert_int_equal(overfull.jobs_count, 24);
-    assert_int_equal(overfull.jobs[0].steps, 39);
-    assert_int_equal(overfull.jobs[1].steps, 30);
-    assert_int_equal(overfull.note_kinds[14], FAULT_KIND(PROOFS));
-    assert_non_null(strstr(overfull.notes[15], "omits 16 of the jobs and 2 of the notes"));
-    status_list_fini(&l);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(status_response_is_as_in_release_0_5),
+        cmocka_unit_test(status_response_is_as_in_the_last_release),
         cmocka_unit_test(pages_of_any_size_have_each_item_once),
         cmocka_unit_test(a_client_gets_only_its_sections),
-        cmocka_unit_test(the_frozen_response_has_failing_jobs_first_and_says_what_it_omits),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -21,6 +21,7 @@ static sluice_v1_ProblemList list;
 static sluice_v1_NodeFacts facts;
 static const struct problem_sink to = { .list = &list };
 static sluice_v1_StatusResponse status;
+static struct status_list items;
 static sluice_v1_ClusterStatusResponse cluster;
 static struct problem_limits limits;
 
@@ -40,11 +41,8 @@ static const char *found(void)
 
 static const char *of_node(void)
 {
-    struct status_list items = { .facts = facts };
-
-    status_list_add_frozen(&items, &status);
+    items.facts = facts;
     problems_check_node(&to, &status, &items, &cluster, &limits, AGO(0));
-    status_list_fini(&items);
     return found();
 }
 
@@ -53,6 +51,7 @@ static int two_healthy_regions(void **state)
     memset(&cluster, 0, sizeof cluster);
     memset(&status, 0, sizeof status);
     memset(&facts, 0, sizeof facts);
+    status_list_fini(&items);
     limits = (struct problem_limits){ .reserve_bytes = 1000, .archive_s = 900, .table_s = 900 };
     status.node = 1;
     status.commit_index = status.events = 5000;
@@ -112,7 +111,7 @@ static void disks_and_certificates_warn_before_they_end(void **state)
     status.uptime_ns = 900 * NS_PER_S;
     assert_string_equal(of_node(), "disk_low certificate_ending");
     status.disk_full = cluster.members[0].status.disk_full = true;
-    strcpy(status.notes[status.notes_count++], "disk full: new events are refused");
+    status_list_add_note(&items, sluice_v1_FaultKind_FAULT_DISK_FULL, "new events are refused");
     assert_string_equal(of_node(), "disk_full certificate_ending");
 }
 
@@ -147,10 +146,8 @@ static void the_archive_and_the_table_are_late_or_fail(void **state)
     strcpy(status.table.problem, "no");
     cluster.members[0].status.archive_problem = true;
     status.gaps.gaps = 1;
-    strcpy(status.notes[status.notes_count++], "no XDP");
-    status.note_kinds[status.notes_count] = sluice_v1_FaultKind_FAULT_PROOFS;
-    strcpy(status.notes[status.notes_count++], "the hashes differ");
-    status.note_kinds_count = status.notes_count;
+    status_list_add_note(&items, sluice_v1_FaultKind_FAULT_OTHER, "no XDP");
+    status_list_add_note(&items, sluice_v1_FaultKind_FAULT_PROOFS, "the hashes differ");
     assert_string_equal(of_node(), "proofs archive_failing table_failing gaps_open note");
 }
 

@@ -10,12 +10,6 @@
 
 #include "base/alloc.h"
 #include "base/utf8.h"
-#include "net/fault.h"
-
-#define FROZEN_JOBS  pb_arraysize(sluice_v1_StatusResponse, jobs)
-#define FROZEN_NOTES pb_arraysize(sluice_v1_StatusResponse, notes)
-_Static_assert(pb_arraysize(sluice_v1_StatusResponse, note_kinds) == FROZEN_NOTES,
-               "each note has a kind");
 
 void status_list_fini(struct status_list *l)
 {
@@ -128,52 +122,4 @@ void status_list_add_page(struct status_list *l, const sluice_v1_StatusPage *pag
         else if (item->which_section == sluice_v1_StatusItem_facts_tag)
             l->facts = item->section.facts;
     }
-}
-
-/* --- releases before 0.6 ---------------------------------------------------------------------- */
-
-enum job_rank { RANK_FAILING, RANK_PAUSED, RANK_OTHER, RANKS };
-
-static enum job_rank rank_of(const sluice_v1_JobStatus *job)
-{
-    return job->problem[0] != '\0' ? RANK_FAILING : job->paused ? RANK_PAUSED : RANK_OTHER;
-}
-
-static void put_frozen_note(sluice_v1_StatusResponse *s, sluice_v1_FaultKind kind, const char *text)
-{
-    assert(s->notes_count < FROZEN_NOTES && s->note_kinds_count == s->notes_count);
-    copy_text(s->notes[s->notes_count++], sizeof s->notes[0], text);
-    s->note_kinds[s->note_kinds_count++] = kind;
-}
-
-void status_list_to_frozen(const struct status_list *l, sluice_v1_StatusResponse *ret)
-{
-    const bool fits = l->jobs_count <= FROZEN_JOBS && l->notes_count <= FROZEN_NOTES;
-    const size_t notes = fits ? l->notes_count : MIN(l->notes_count, FROZEN_NOTES - 1);
-    char omitted[sizeof ret->notes[0]];
-
-    assert(l->error == 0 && ret->jobs_count == 0 && ret->notes_count == 0);
-    for (enum job_rank rank = RANK_FAILING; rank < RANKS; rank++) {
-        for (size_t i = 0; i < l->jobs_count && ret->jobs_count < FROZEN_JOBS; i++) {
-            if (rank_of(&l->jobs[i]) == rank)
-                ret->jobs[ret->jobs_count++] = l->jobs[i];
-        }
-    }
-    for (size_t i = 0; i < notes; i++)
-        put_frozen_note(ret, l->notes[i].kind, l->notes[i].text);
-    if (fits)
-        return;
-    snprintf(
-        omitted, sizeof omitted,
-        "this status omits %zu of the jobs and %zu of the notes; sluice 0.6 or later shows all",
-        l->jobs_count - ret->jobs_count, l->notes_count - notes);
-    put_frozen_note(ret, FAULT_KIND(OTHER), omitted);
-}
-
-void status_list_add_frozen(struct status_list *l, const sluice_v1_StatusResponse *s)
-{
-    for (pb_size_t i = 0; i < s->jobs_count; i++)
-        status_list_add_job(l, &s->jobs[i]);
-    for (pb_size_t i = 0; i < s->notes_count; i++)
-        status_list_add_note(l, fault_of_status_note(s, i), s->notes[i]);
 }

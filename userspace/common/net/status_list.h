@@ -2,8 +2,8 @@
  * status_list.h - the parts of a node's status that can grow: jobs, notes, memory, shared work
  * and single facts.
  *
- * StatusResponse is frozen, because released commands decode it into arrays of fixed sizes. The
- * complete lists travel in the pages of a StatusPageRequest. To add a section to the status, add a
+ * StatusResponse cannot grow, because commands decode it into arrays of fixed sizes. So these
+ * lists travel in the pages of a StatusPageRequest. To add a section to the status, add a
  * member to StatusItem, to struct status_list and to STATUS_SECTIONS, and handle it in
  * status_list_page(), status_list_add_page() and status_list_fini().
  *
@@ -47,11 +47,5 @@ const char *status_list_find_note(const struct status_list *l, sluice_v1_FaultKi
 void status_list_page(const struct status_list *l, const sluice_v1_StatusPageRequest *request,
                       sluice_v1_StatusPage *ret);
 void status_list_add_page(struct status_list *l, const sluice_v1_StatusPage *page);
-
-/* For commands before 0.6: copies the jobs and notes that fit into a StatusResponse, failing jobs
- * first. If some do not fit, the last note says how many. */
-void status_list_to_frozen(const struct status_list *l, sluice_v1_StatusResponse *ret);
-/* For nodes before 0.6, which have no pages: adds the jobs and notes of their StatusResponse. */
-void status_list_add_frozen(struct status_list *l, const sluice_v1_StatusResponse *s);
 
 #endif

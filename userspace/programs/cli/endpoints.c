@@ -73,19 +73,6 @@ static void print_text(const void *answer)
     columns_close(t);
 }
 
-/* Earlier releases send no list. */
-static int judge(const void *answer)
-{
-    const sluice_v1_StatusResponse *s = answer;
-
-    if (s->endpoints_count > 0)
-        return CLI_OK;
-    return cli_error(CLI_NEGATIVE,
-                     "node %" PRIu32 " runs release %s, which does not list its addresses: see "
-                     "sluice config show",
-                     s->node, s->version);
-}
-
 int endpoints_main(int argc, char **argv)
 {
     static const struct view view = {
@@ -93,7 +80,6 @@ int endpoints_main(int argc, char **argv)
         .which = ADMIN_BODY_STATUS,
         .fields = sluice_v1_StatusResponse_fields,
         .answer_bytes = sizeof(sluice_v1_StatusResponse),
-        .judge = judge,
         .json = endpoints_json,
         .print = print_text,
     };

@@ -46,7 +46,6 @@ struct tail_options {
     struct tail_group_options group;
     const char *from;
     bool no_follow;
-    bool node_ends_it;               /* the node knows TailRequest.follow_ns */
     char after[POSITION_TEXT_BYTES]; /* --after, without its epoch of the log */
     uint64_t log_epoch;
 };
@@ -267,7 +266,6 @@ static int check_node(struct tail_options *o)
 
     if (rc == CLI_OK && strcmp(s->role, "waiting") == 0)
         fputs("sluice: warning: this node is of no cluster yet, so it has no events\n", stderr);
-    o->node_ends_it = rc == CLI_OK && strverscmp(s->version, "0.5") >= 0;
     if (rc == CLI_OK && o->no_follow)
         rc = refuse_stale(&o->query, s);
     free(s);
@@ -278,17 +276,11 @@ static int check_node(struct tail_options *o)
 static int print_tail(const struct tail_options *o, struct admin_request *r, bool *ret_in_doubt)
 {
     const uint64_t now_ns = clock_unix_ns();
-    uint64_t until_ns = o->no_follow ? 0 : o->query.request.to_ns;
+    const uint64_t until_ns = o->no_follow ? 0 : o->query.request.to_ns;
 
-    if (until_ns != 0 && o->node_ends_it) {
-        r->tail.follow_ns = until_ns > now_ns ? until_ns - now_ns : 1;
-        until_ns = 0;
-    }
     if (until_ns != 0)
-        fputs("sluice: warning: the node runs an earlier release, so events that are still on "
-              "their way at the time of --to are left out\n",
-              stderr);
-    return tail_follow(&o->query.common, r, until_ns, ret_in_doubt);
+        r->tail.follow_ns = until_ns > now_ns ? until_ns - now_ns : 1;
+    return tail_follow(&o->query.common, r, ret_in_doubt);
 }
 
 static int run(struct tail_options *o, struct admin_request *r)

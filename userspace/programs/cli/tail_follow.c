@@ -25,7 +25,6 @@ enum {
 struct tailing {
     const struct cli_options *options;
     struct admin_request *request;
-    uint64_t until_ns;
     bool is_done, is_in_doubt;
     bool has_position; /* a node has given the request's position */
     bool is_waiting;   /* the user has been told that the node is not ready */
@@ -160,37 +159,14 @@ static int take_response(struct tailing *t, const struct admin_response *respons
     return response->which != ADMIN_BODY_NONE ? take_event(t, response) : CLI_OK;
 }
 
-/* A node before release 0.6 sends no heartbeats, so it is asked for its status instead. A refusal
- * is a sign of life, too. */
-static int take_silence(const struct tailing *t)
-{
-    int rc = CLI_UNREACHABLE;
-
-    if (!t->has_heartbeat) {
-        sluice_v1_StatusResponse *status = cli_alloc(sizeof *status);
-        char ignored[CLI_ERROR_BYTES];
-
-        cli_kept_error = ignored;
-        rc = cli_status(t->options, status);
-        cli_kept_error = NULL;
-        free(status);
-    }
-    return rc != CLI_UNREACHABLE ? CLI_OK : cli_error(rc, "the daemon has stopped answering");
-}
-
 static int take_next(struct tailing *t, struct admin_client *c)
 {
-    const uint64_t now_ns = clock_unix_ns();
-    const uint64_t left_ms = t->until_ns > now_ns ? (t->until_ns - now_ns) / NS_PER_MS + 1 : 0;
-    const bool ends_first = t->until_ns != 0 && left_ms < HEARTBEAT_SILENCE_MS;
     struct admin_response response;
-    const int rc =
-        cli_any_response_in(c, (int)(ends_first ? left_ms : HEARTBEAT_SILENCE_MS), &response);
+    const int rc = cli_any_response_in(c, HEARTBEAT_SILENCE_MS, &response);
 
-    if (rc != -1)
-        return rc ?: take_response(t, &response);
-    t->is_done = ends_first && clock_unix_ns() >= t->until_ns;
-    return ends_first ? CLI_OK : take_silence(t);
+    if (rc == -1)
+        return cli_error(CLI_UNREACHABLE, "the daemon has stopped answering");
+    return rc ?: take_response(t, &response);
 }
 
 /* Follows the chosen node until the tail or the connection ends. */
@@ -249,10 +225,9 @@ static void tell_position(const sluice_v1_TailRequest *r)
     cli_error(CLI_OK, "to continue at any node, use --after %s%s", position_text(text, &at), epoch);
 }
 
-int tail_follow(const struct cli_options *o, struct admin_request *r, uint64_t until_ns,
-                bool *ret_in_doubt)
+int tail_follow(const struct cli_options *o, struct admin_request *r, bool *ret_in_doubt)
 {
-    struct tailing t = { .options = o, .request = r, .until_ns = until_ns };
+    struct tailing t = { .options = o, .request = r };
     int rc = CLI_OK;
 
     r->tail.heartbeat_ms = HEARTBEAT_MS;

@@ -9,10 +9,9 @@
 
 #include "cli/common/cli.h"
 
-/* Prints events until the node ends the tail, or until that Unix time, if not 0. Changes r.
+/* Prints events until the node ends the tail. Changes r.
  * *ret_in_doubt: a node has warned that a failover may have replaced events.
  * Returns an exit code. */
-int tail_follow(const struct cli_options *o, struct admin_request *r, uint64_t until_ns,
-                bool *ret_in_doubt);
+int tail_follow(const struct cli_options *o, struct admin_request *r, bool *ret_in_doubt);
 
 #endif

@@ -168,7 +168,7 @@ static int address_of_node(struct group_tail *t, const struct cli_options *o, st
                              t->address);
         return CLI_OK;
     }
-    return cli_error(CLI_REFUSED, "--group needs a node of release 0.7 with a TCP port for ingest");
+    return cli_error(CLI_REFUSED, "--group needs a node with a TCP port for ingest");
 }
 
 static int find_nodes(struct group_tail *t, struct cli_options *o, struct sluice_options *to)

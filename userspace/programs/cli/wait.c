@@ -123,11 +123,8 @@ static int read_goals(const char *text, uint32_t *ret)
 
 /* --- looks ------------------------------------------------------------------------------------ */
 
-static int take_refusal(const struct admin_request *request, const struct admin_response *r)
+static int take_refusal(const struct admin_response *r)
 {
-    if (r->code == EBADMSG && request->which == ADMIN_WAIT)
-        return cli_error(CLI_REFUSED, "this node is of a release before 0.5, which does not know "
-                                      "--for: upgrade it, or ask another node");
     return cli_error(r->code == EBUSY ? AGAIN : CLI_REFUSED, "%s",
                      r->error[0] != '\0' ? r->error : strerror((int)r->code));
 }
@@ -147,7 +144,7 @@ static int ask(struct waiting *w, const struct admin_request *request,
     if (rc == -1)
         rc = cli_error(CLI_UNREACHABLE, "the daemon does not answer");
     else if (rc == CLI_OK && (r.error[0] != '\0' || r.code != 0))
-        rc = take_refusal(request, &r);
+        rc = take_refusal(&r);
     else if (rc == CLI_OK)
         rc = cli_decode(&r, body, fields, ret);
     admin_client_close(&c);

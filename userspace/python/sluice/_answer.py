@@ -9,9 +9,8 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
 from ._errors import (AccessError, BarWarning, CutWarning, DateWarning, Error, GapWarning, IncompleteError,
-                      RequestError, StaleWarning, UnavailableError, UpgradeError, require)
+                      RequestError, StaleWarning, UnavailableError, require)
 from ._network import Address, Cluster, Patience
-from ._older import fault_of_sentence
 from ._progress import Progress
 from ._waiting import Overdue, PatientSocket
 
@@ -59,7 +58,6 @@ class Answer:
         given = dict(parameters)
         self._warns_of_lag = not given.keys() & {"barrier", "max-lag-s"}
         self._is_limited = bool(given.keys() & {"timeout", "scan-max"})
-        # An earlier release refuses the first parameter that it does not know, and _older.py expects this one.
         parameters = [("decimals", given.get("decimals", "18")), *parameters, ("format", "arrow")]
         self._target = f"{path}?{urlencode(parameters)}"
         if len(self._target) > TARGET_BYTES_MAX:
@@ -188,13 +186,11 @@ class Answer:
             message = json.loads(message)["error"]
         except (ValueError, LookupError, TypeError):
             message = f"status {response.status} {response.reason}"
-        fault = response.getheader("Sluice-Fault") or fault_of_sentence(response.status, message)
+        fault = response.getheader("Sluice-Fault")
         if fault == "limit":  # also status 503, but another attempt would end in the same way
             raise IncompleteError(message)
         if fault == "doubtful":
             raise IncompleteError(message.replace("the option allow-doubtful", "allow_doubtful=True"))
-        if fault == "too-old":
-            raise UpgradeError("the node runs an earlier release, which has no answers in Arrow")
         if fault == "behind" and "barrier=true" in self._target:
             message += " (allow_stale=True accepts an answer that may lack events)"
         elif fault == "behind":

@@ -326,7 +326,7 @@ def send_rules(data: object, source: str | None, symbol: str | None, type: str |
 
 
 def check_text(what: str, text: str, bytes_max: int) -> str:
-    """A node of an earlier release cuts a text at a NUL, and refuses a long one without naming the limit."""
+    """Refuses a text that no node takes, before anything is sent."""
     try:
         data = text.encode() if isinstance(text, str) else text
     except UnicodeError:

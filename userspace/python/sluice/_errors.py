@@ -68,7 +68,7 @@ class IncompleteError(Error):
 
 
 class UpgradeError(Error):
-    """The node runs an earlier release, which cannot answer this."""
+    """The node is too old for the query. No supported release is, but programs may still catch this."""
 
 
 class InUseError(Error):

@@ -53,7 +53,7 @@ class Finder:
         if self.stopped.is_set():
             return
         connection = Connection(self.cluster, address, reads=True)
-        is_better = connection.freshness is not None and Freshness.read(connection.freshness).is_better(self.own)
+        is_better = Freshness.read(connection.freshness).is_better(self.own)
         with self.lock:
             if is_better and not self.stopped.is_set():
                 self.found = connection

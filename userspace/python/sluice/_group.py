@@ -19,11 +19,10 @@ from typing import Any, NamedTuple, TypeVar
 from . import _protobuf as pb
 from ._batches import Batch, Commits, Position
 from ._decode import read_events
-from ._errors import (AccessError, Error, GapWarning, RequestError, RetentionError, TLSError, UnavailableError,
-                      UpgradeError)
+from ._errors import AccessError, Error, GapWarning, RetentionError, TLSError
 from ._event import Event
 from ._log import log
-from ._network import Address, Cluster, Connection
+from ._network import Cluster, Connection
 from ._subscription import ACK_S, FINISH_S, POLL_S, Callback, Claim, Loop, Subscription, position_of
 from ._withdrawal import Handler, Withdrawal, error_of, read_withdrawal
 
@@ -192,7 +191,8 @@ class Member(Loop[T]):
             self.recover(e)
 
     def join(self) -> Connection:
-        connection = self.find_node()
+        better, self.better = self.better, None
+        connection = better or self.cluster.events.first(lambda at: Connection(self.cluster, at, reads=True))
         group = (pb.number(1, self.stall_s) + pb.number(2, min(self.size, 2 ** 32 - 1))
                  + pb.text(3, self.commits.generation) + pb.text(4, self.commits.committed.text)
                  + pb.text(5, self.membership.member_name or default_member_name()))
@@ -200,29 +200,6 @@ class Member(Loop[T]):
         self.types, self.begun, self.finished, self.acked = connection.types, 0, 0, b""
         self.has_joined = False
         return connection
-
-    def find_node(self) -> Connection:
-        too_old: list[Address] = []
-
-        def greet(address: Address) -> Connection:
-            connection = Connection(self.cluster, address, reads=True)
-            if not connection.knows_groups:
-                connection.close()
-                too_old.append(address)
-                raise UpgradeError("the node has no groups")
-            return connection
-
-        better, self.better = self.better, None
-        if better and better.knows_groups:
-            return better
-        if better:
-            better.close()
-        try:
-            return self.cluster.events.first(greet)
-        except (UpgradeError, UnavailableError):
-            if too_old:
-                raise RequestError(f"consumer groups need release 0.7, and {too_old[0]} runs an earlier one") from None
-            raise
 
     def ack(self) -> bytes:
         """The Ack for the present state."""

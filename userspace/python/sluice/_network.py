@@ -20,7 +20,7 @@ from urllib.parse import urlsplit
 from . import _protobuf as pb
 from ._credentials import Path, PemFiles
 from ._errors import (AccessError, Error, InUseError, RequestError, RetentionError, RollbackError, TLSError,
-                      UnavailableError, UpgradeError)
+                      UnavailableError)
 from ._log import log
 
 T = TypeVar("T")
@@ -92,7 +92,7 @@ class Port:
         for server in sorted(dict.fromkeys(servers), key=lambda s: turn.get(s, -1)):
             try:
                 return attempt(server)
-            except (OSError, AccessError, TLSError, UpgradeError) as e:
+            except (OSError, AccessError, TLSError) as e:
                 failures.append(e)
                 self.leave(server)
         # A server that may answer later counts most. Then come a refusal, silence, and a closed port.
@@ -115,7 +115,7 @@ class Port:
                 why = ("the node wants a certificate of the client: give cert= and key="
                        if "CERTIFICATE_REQUIRED" in str(e) else f"TLS failed: {e}")
                 failures[address] = e if isinstance(e, ssl.SSLEOFError) else TLSError(why)
-            except (OSError, AccessError, TLSError, UpgradeError) as e:
+            except (OSError, AccessError, TLSError) as e:
                 failures[address] = e
             self.leave(address)
         self.has_answered |= any(isinstance(e, UnavailableError) for e in failures.values())
@@ -288,11 +288,9 @@ class Connection:
             raise
         self.frame_bytes_max: int = dict(welcome)[4]
         self.batch_events_max: int = dict(welcome)[5]
-        self.knows_cancels = bool(dict(welcome).get(9))
         self.compares_rows = bool(dict(welcome).get(14))
-        self.knows_groups = bool(dict(welcome).get(15))
         self.epoch: int = dict(welcome).get(10, 0)
-        self.freshness: bytes | None = dict(welcome).get(13)  # None: the node sends no heartbeats
+        self.freshness: bytes = dict(welcome).get(13, b"")  # only for a connection that reads
         names = [dict(pb.fields(value)) for field, value in welcome if field == 7]
         self.types: dict[int, str] = {name[1]: name[2].decode() for name in names}
         cluster.accepted.add((history, reads))

@@ -414,16 +414,6 @@ def source_of(event: bytes) -> bytes:
     return event[at:at + length]
 
 
-def amends(event: bytes) -> bool:
-    """Is this field of an EventBatch a cancel or a correction?"""
-    trade = DETAILS["trade"]
-    try:
-        given = pb.fields(dict(pb.fields(pb.fields(event)[0][1])).get(trade.field, b""))
-    except (ValueError, TypeError):  # the program has serialized the event, and the node will refuse it
-        return False
-    return any(name in ("cancels", "corrects") for field, _ in given for name in trade.names[field - 1:field])
-
-
 def split_serialized(data: bytes, rules: Rules) -> Encoded | str:
     """Drops the enrichment of a received event. Other fields keep their bytes, and the node checks them."""
     first: dict[int, Any] = {}

@@ -21,7 +21,7 @@ from ._input import Handover, chunks, is_at_hand, is_event, is_iterator, is_tabl
 from ._log import log
 from ._network import REFUSALS, Cluster, Connection, Patience
 from ._progress import Progress
-from ._rows import PLACEHOLDER, Chunk, Rules, amends, source_of
+from ._rows import PLACEHOLDER, Chunk, Rules, source_of
 
 # Without a receipt. The node must have room for the receipts of these rows, since nobody reads during a write.
 WINDOW_BATCHES, WINDOW_ROWS = 256, 65536
@@ -281,8 +281,6 @@ class Pipeline(abc.ABC):
                 self.connection = self.cluster.events.first(lambda at: Connection(self.cluster, at, self.history))
             while self.waiting and self.has_window() and not self.trouble:
                 batch = self.waiting.popleft()
-                if not self.connection.knows_cancels and not (batch := self.without_cancels(batch)).rows:
-                    continue
                 self.requests += 1
                 self.sent[self.requests] = batch
                 self.connection.send(2, pb.number(1, self.requests) + pb.message(2, b"".join(batch.events))
@@ -306,17 +304,6 @@ class Pipeline(abc.ABC):
         self.waiting.extend(batch._replace(is_repeated=True) for batch in self.sent.values())
         self.sent.clear()
         self.leave()
-
-    def without_cancels(self, batch: Batch) -> Batch:
-        kept = Batch([], [], batch.is_repeated)
-        for row, event in zip(batch.rows, batch.events):
-            if amends(event):
-                self.refuse(row, "UPGRADE_UNFINISHED", "the node runs an earlier release, which would take a cancel or "
-                            "a correction for a trade")
-            else:
-                kept.rows.append(row)
-                kept.events.append(event)
-        return kept
 
     def pause(self) -> None:
         waited = self.patience.wait(self.trouble)

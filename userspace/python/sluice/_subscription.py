@@ -270,13 +270,8 @@ class Loop(abc.ABC, Generic[T]):
         return better is not None
 
     def check_silence(self, connection: Connection) -> None:
-        """Without heartbeats, a quiet log looks like a hanging node, so the loop then reconnects without a warning."""
-        has_heartbeats = self.has_begun and connection.freshness is not None
-        if connection.silent_s < (self.silence_s if has_heartbeats else self.cluster.timeout):
-            return
-        if has_heartbeats or not self.has_begun:
+        if connection.silent_s >= (self.silence_s if self.has_begun else self.cluster.timeout):
             raise TimeoutError("the node does not answer")
-        self.leave()
 
     def take_heartbeat(self, connection: Connection, own: Freshness) -> None:
         if own.is_stale() and not self.is_stale:

@@ -98,7 +98,7 @@ static int64_t ask(struct cluster *cluster, const sluice_v1_NodeRequest *request
     int e = here ? cluster_ask_node(cluster, 0, request, timeout_ns, &reply)
                  : cluster_ask(cluster, request, timeout_ns, &reply);
 
-    if (e == -EOPNOTSUPP && fault_of_reply(&reply) == FAULT_KIND(UNKNOWN_REQUEST))
+    if (e == -EOPNOTSUPP && reply.kind == FAULT_KIND(UNKNOWN_REQUEST))
         return text_fail(sentence, LOG_ERROR_BYTES, e,
                          "the leader is of an earlier release, which knows no rules");
     if (e == 0)

@@ -27,7 +27,6 @@
 #define CATCH_UP_NS (5 * NS_PER_MS) /* how long a node awaits a barrier before it asks the leader */
 #define BARRIER_NS  (3 * NS_PER_S)
 
-/* Clients of release 0.4 recognise these two errors by their words, so the words must stay. */
 #define KNOWN_BEHIND      "the node may lack committed trades"
 #define KNOWN_UNCONFIRMED "the other region has not confirmed the stored trades"
 

@@ -122,13 +122,11 @@ class BatcherTest {
     }
 
     @Test
-    void anOversizedEventAndACancelForAnOldNodeFailAlone() {
-        batcher.onConnected(FakeNode.WELCOME.toBuilder().setKnowsCancels(false).build());
+    void anOversizedEventFailsAlone() {
+        batcher.onConnected(FakeNode.WELCOME);
         add(new byte[65_536]);
-        add(Trade.builder("feed", "AAPL").cancels("7").build().toByteArray());
         assertEquals(1, send(1).events().size());
         assertInstanceOf(DataException.class, all.get(0).failure);
-        assertInstanceOf(RefusedException.class, all.get(1).failure);
     }
 
     @Test

@@ -338,7 +338,7 @@ static int summary(const struct archive_options *o, sluice_v1_ArchiveRequest_Kin
     return good == all->n ? CLI_OK : CLI_NEGATIVE;
 }
 
-/* Adds the objects that are bad to `bad`. A node of an earlier release answers with nothing. */
+/* Adds the objects that are bad to `bad`. */
 static int verify_objects(const struct archive_options *o, const struct holding *k, json_t *bad)
 {
     sluice_v1_ArchiveResponse *r = cli_alloc(sizeof *r);

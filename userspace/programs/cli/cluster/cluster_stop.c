@@ -60,8 +60,7 @@ static bool is_blocked(const sluice_v1_ClusterStatusResponse *s)
 {
     const sluice_v1_ClusterMember *self = member_of(s, s->self.node);
 
-    return self != NULL && !self->has_status &&
-           fault_of_member_note(&s->self) == FAULT_KIND(NO_PROGRESS);
+    return self != NULL && !self->has_status && s->self.note_kind == FAULT_KIND(NO_PROGRESS);
 }
 
 static void add_blocked(const sluice_v1_ClusterStatusResponse *s, json_t *waits)

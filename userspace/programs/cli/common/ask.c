@@ -332,9 +332,7 @@ int cli_status(const struct cli_options *o, sluice_v1_StatusResponse *ret)
     return cli_call(o, &r, ADMIN_BODY_STATUS, sluice_v1_StatusResponse_fields, ret);
 }
 
-/* A node before 0.6 does not know the request for pages, and has its lists in `status`. */
-static int read_status_pages(struct admin_client *c, const sluice_v1_StatusResponse *status,
-                             struct status_list *list)
+static int read_status_pages(struct admin_client *c, struct status_list *list)
 {
     struct admin_request r = {
         .which = ADMIN_STATUS_PAGE,
@@ -346,10 +344,6 @@ static int read_status_pages(struct admin_client *c, const sluice_v1_StatusRespo
     do {
         int rc = send_request(c, &r) ?: cli_any_response_to(c, &r, &response);
 
-        if (rc == CLI_OK && response.code == EBADMSG && r.status_page.first == 0) {
-            status_list_add_frozen(list, status);
-            break;
-        }
         if (rc == CLI_OK)
             rc = check_refusal(&response);
         if (rc == CLI_OK)
@@ -375,7 +369,7 @@ int cli_status_and_list(const struct cli_options *o, sluice_v1_StatusResponse *r
     if (rc == CLI_OK)
         rc = cli_decode(&response, ADMIN_BODY_STATUS, sluice_v1_StatusResponse_fields, ret);
     if (rc == CLI_OK)
-        rc = read_status_pages(&c, ret, list);
+        rc = read_status_pages(&c, list);
     admin_client_close(&c);
     return rc;
 }

@@ -103,7 +103,7 @@ int confirm_expiry(const struct cli_options *o, const sluice_v1_PruneRequest *r,
 
     if (rc != CLI_OK)
         return rc;
-    if (response.code == EINVAL && !dry_run) /* the change is refused, too; or an earlier release */
+    if (response.code == EINVAL && !dry_run) /* the change is refused, too */
         return -1;
     if (response.code != 0 && dry_run)
         return cli_error(CLI_REFUSED, "%s", response.error);

@@ -270,44 +270,6 @@ static void check_secret_size(const struct folder *f, const json_t *host)
                                            : "takes them only with `kubectl apply --server-side`");
 }
 
-/* Does this run limit the certificates for a host whose folder has accepted all so far? */
-static bool becomes_closed(struct folder *f, const json_t *values)
-{
-    const json_t *host;
-    size_t i;
-
-    if (!json_is_true(json_object_get(values, "is_closed")))
-        return false;
-    json_array_foreach (json_object_get(values, "hosts"), i, host) {
-        struct identities *before = deploy_host_identities(f, host);
-
-        if (before == NULL)
-            continue;
-        const bool was_closed = before->is_closed;
-
-        identities_free(before);
-        if (!was_closed)
-            return true;
-    }
-    return false;
-}
-
-/* Profiles of an earlier release never gain this key, which that release's `sluice` refuses. */
-static bool profiles_retry_forever(struct folder *f, const json_t *values)
-{
-    json_t *client;
-    size_t i;
-
-    json_array_foreach (json_object_get(values, "clients"), i, client) {
-        json_auto_t *old =
-            folder_read(f, DEPLOY_PATH("clients/%s/profile.yaml", deploy_text(client, "client")));
-
-        if (old != NULL && strstr(json_string_value(old), "\nretry: forever") != NULL)
-            return true;
-    }
-    return false;
-}
-
 /* Gives a host the parts of a manifest that its StatefulSet and the Job of a restore share. */
 static void add_parts(json_t *host, json_t *region, const json_t *values)
 {
@@ -443,11 +405,7 @@ static int deploy(const struct deploy_options *o, const char *file, json_t *valu
     if (!o->all_hosts_new)
         check_hosts(&f, values);
     if (f.rc == CLI_OK) {
-        const bool closes = becomes_closed(&f, values);
-
         want_shared(&f, values, file);
-        json_object_set_new(values, "retries_forever",
-                            json_boolean(is_first || profiles_retry_forever(&f, values)));
         want_texts(&f, values);
         const bool loses_founders = want_founders(&f, values, o->all_hosts_new);
 
@@ -458,10 +416,6 @@ static int deploy(const struct deploy_options *o, const char *file, json_t *valu
             cli_error(CLI_OK, "warning: the last of the original nodes leaves the file: install "
                               "the folders only if `sluice cluster status` lists the nodes that "
                               "stay as members, or they will begin a second, empty cluster");
-        if (f.rc == CLI_OK && closes)
-            cli_error(CLI_OK, "the new identities.yaml limits certificates to its names, so "
-                              "upgrade all hosts to release 0.5 first: a node of 0.4 refuses the "
-                              "whole file, keeps its old identities, and cannot start again");
     }
     cert_dir_close(&dir);
     if (f.rc == CLI_OK && o->common.json)

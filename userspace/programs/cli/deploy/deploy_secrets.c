@@ -316,9 +316,7 @@ static void take_previous_token(struct folder *f, const json_t *values, json_t *
         json_object_set_new(client, "is_rotating", json_true());
         json_object_set(client, "previous_token", token);
         cli_error(CLI_OK,
-                  "the previous token of %s stays valid until you delete %s/%s and deploy again. "
-                  "All hosts need release 0.6 for that: an older node refuses the new "
-                  "identities.yaml, and cannot start with it",
+                  "the previous token of %s stays valid until you delete %s/%s and deploy again",
                   name, f->path, file);
     }
 }
@@ -515,8 +513,8 @@ static json_t *revoked_keys(struct folder *f, const json_t *values, const json_t
     return revoked;
 }
 
-/* Nodes of release 0.4 cannot read these limits, so a folder of that release gets them only when
- * they are needed. */
+/* A folder without MONITOR keeps the access that it has given: prometheus is a reader, and unlisted
+ * certificates are accepted until a client is removed. */
 static void limit_clients(struct folder *f, json_t *values)
 {
     const bool has_monitor = has(f, MONITOR) || !has(f, DEPLOY_WRITTEN);

@@ -9,7 +9,7 @@
 #include "cli/print/columns.h"
 #include "proto/admin.pb.h"
 
-/* Adds nothing for a node before 0.6, which has no budget. */
+/* Adds nothing if the node has not sent its budget. */
 void memory_lines_add(struct columns *t, const sluice_v1_MemoryStatus *m);
 json_t *memory_lines_json(const sluice_v1_MemoryStatus *m);
 

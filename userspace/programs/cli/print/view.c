@@ -21,7 +21,7 @@ int view_show(const struct view *v, const struct cli_options *o)
 
     rc = cli_call(o, &v->request, v->which, v->fields, answer);
     if (rc == CLI_OK) {
-        rc = v->judge(answer);
+        rc = v->judge != NULL ? v->judge(answer) : CLI_OK;
         if (o->json) {
             rc = cli_print_json(v->json(answer), rc);
         } else {

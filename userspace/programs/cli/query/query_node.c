@@ -62,7 +62,7 @@ static int give_event(struct reading *r, const struct admin_event *e)
     return result;
 }
 
-/* A node of an earlier release ignores the zone of bars, and `local` may be another zone there. */
+/* The node may have another zone of the same name, such as `local`. */
 static bool begins_a_day(const struct zone *z, uint64_t ns)
 {
     int64_t s = (int64_t)(ns / NS_PER_S);
@@ -108,18 +108,6 @@ static void tell_lag(const sluice_v1_QueryEnd *end)
     else if (end->lag_ns > LAG_TOLD_NS)
         fprintf(stderr, "sluice: this node is %.1f s behind its cluster\n",
                 (double)end->lag_ns / NS_PER_S);
-}
-
-/* Could the answer have bars that are chosen by their dates? */
-static bool depends_on_dates(const sluice_v1_QueryRequest *r)
-{
-    bool has_days = r->types_count == 0 && r->market == sluice_v1_QueryRequest_Market_NO_MARKET;
-
-    for (pb_size_t i = 0; i < r->types_count; i++)
-        has_days |= r->types[i] == sluice_v1_EventType_BAR;
-    if (r->what == sluice_v1_QueryRequest_What_BARS)
-        has_days = bars_length_s(r) % 86400 == 0;
-    return has_days && (r->from_date != 0 || r->to_date != 0);
 }
 
 /* Should the node have applied cancels and corrections to the rows or counts? */
@@ -181,8 +169,8 @@ int query_node(struct query_options *o)
     event_copy_fini(&r.quote);
     if (r.result == -EDOM)
         return cli_error(CLI_REFUSED,
-                         "the node's days are not those of the time zone %s: it runs an earlier "
-                         "release, or has another zone of that name",
+                         "the node's days are not those of the time zone %s: it has another zone "
+                         "of that name",
                          o->request.bar_zone);
     if (r.result < 0)
         return r.result == -EBADMSG ? cli_unreadable()
@@ -195,10 +183,6 @@ int query_node(struct query_options *o)
     if (o->request.what == sluice_v1_QueryRequest_What_BARS && !r.end.checks_bars &&
         r.end.events > 0)
         r.end.bar_warnings |= 1u << BARS_UNCHECKED;
-    if (rc == CLI_OK && depends_on_dates(&o->request) && !r.end.knows_dates)
-        fputs("sluice: warning: the node runs an earlier release, which may give a date the daily "
-              "bar of another day\n",
-              stderr);
     if (rc == CLI_OK && wants_standing_trades(&o->request) && !r.end.knows_as_sent)
         fputs("sluice: warning: the node runs an earlier release, which does not apply cancels and "
               "corrections\n",

@@ -91,7 +91,7 @@ static bool open_in(struct node_log *n, const char *dir, struct mismatch *ret)
 }
 
 /* By default, the admin socket is in the data directory. That finds the directory of a node in a
- * container, and of an earlier release, which reports a relative path as it was configured. */
+ * container. */
 static bool open_beside_socket(struct node_log *n, const struct cli_options *o)
 {
     char socket[CONFIG_PATH_BYTES];

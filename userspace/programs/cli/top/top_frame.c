@@ -34,29 +34,6 @@ static void print_head(struct picture *p)
             s->region_name, s->role, cli_time(now, clock_unix_ns()), p->f->seconds);
 }
 
-/* A node of an earlier release has no list of them. */
-static void print_own_judgement(struct picture *p)
-{
-    const struct top_look *now = p->f->now;
-    json_t *problems = json_array(), *notes = json_array(), *sentence;
-    size_t i;
-
-    if (now->status.error[0] != '\0')
-        fprintf(p->out, "PROBLEM: %s\n", now->status.error);
-    if (now->status.disk_full)
-        fprintf(p->out, "PROBLEM: the disk is full, and events are refused\n");
-    if (now->cluster.refuses[0] != '\0')
-        fprintf(p->out, "PROBLEM: %s\n", now->cluster.refuses);
-    if (now->cluster.members_count > 0)
-        cluster_judge(&now->cluster, time(NULL), problems, notes);
-    json_array_foreach(problems, i, sentence)
-    {
-        fprintf(p->out, "PROBLEM: %s\n", json_string_value(sentence));
-    }
-    json_decref(problems);
-    json_decref(notes);
-}
-
 static const char *bound_text(char ret[32], uint64_t ns)
 {
     if (ns == UINT64_MAX)
@@ -210,10 +187,7 @@ void top_print(const struct top_frame *f, FILE *out)
     p->f = f;
     p->out = out;
     print_head(p);
-    if (f->now->cluster.has_problems)
-        problem_lines_print(out, &f->now->cluster.problems, &f->now->list);
-    else
-        print_own_judgement(p);
+    problem_lines_print(out, &f->now->cluster.problems, &f->now->list);
     print_figures(p);
     print_types(p);
     feed_lines_print(&f->now->status, out);

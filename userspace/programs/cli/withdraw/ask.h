@@ -19,7 +19,7 @@ struct withdraw_answer {
  * of other requests, such as those of parallel replacements. */
 int withdraw_answer_in_turn(const struct cli_options *o, const struct admin_request *r,
                             cli_take take, void *arg);
-/* Returns an exit code. An ADD with a scope is sent as ADD_NARROW, which older nodes refuse.
+/* Returns an exit code. An ADD with a scope is sent as ADD_NARROW.
  * With while_running, an ADD or a LIST waits for its turn. */
 int withdraw_ask(const struct cli_options *o, const sluice_v1_WithdrawRequest *request,
                  struct withdraw_answer *ret);

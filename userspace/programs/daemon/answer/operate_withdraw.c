@@ -40,7 +40,6 @@ _Static_assert(WITHDRAWN_TYPES_MAX <= QUERY_NAMES_MAX &&
 struct response {
     sluice_v1_WithdrawResponse head;
     pb_ostream_t out;
-    bool knows_scopes;
 };
 
 /* A withdrawal that is being checked. */
@@ -444,17 +443,11 @@ static int check_extra(struct pipeline *p, const struct withdrawal *w,
                   cluster_lack((uint32_t)lacking).text, WITHDRAWN_OLD_MAX);
 }
 
-/* A client that ignores scopes must not conclude that the whole source is hidden, so it gets a
- * narrow withdrawal under another name. */
 static void put_withdrawal(struct response *to, const struct withdrawal *w, bool is_settled)
 {
     sluice_v1_Withdrawal m = withdrawal_to_message(w);
 
     m.is_settled = is_settled;
-    if (m.has_scope && !to->knows_scopes) {
-        snprintf(m.source, sizeof m.source, "part of %.56s", w->source);
-        utf8_end_whole(m.source);
-    }
     (void)pb_encode_tag(&to->out, PB_WT_STRING, sluice_v1_WithdrawResponse_withdrawals_tag);
     (void)pb_encode_submessage(&to->out, sluice_v1_Withdrawal_fields, &m);
 }
@@ -566,8 +559,7 @@ int pipeline_withdraw(struct pipeline *p, const sluice_v1_WithdrawRequest *r,
                       const struct admin_asker *asker, struct admin_rule_answer *ret,
                       char error[ADMIN_ERROR_BYTES])
 {
-    struct response answer = { .out = pb_ostream_from_buffer(ret->data, sizeof ret->data),
-                               .knows_scopes = r->knows_scopes };
+    struct response answer = { .out = pb_ostream_from_buffer(ret->data, sizeof ret->data) };
     int e;
 
     if ((unsigned)r->kind > _sluice_v1_WithdrawRequest_Kind_MAX)

@@ -129,11 +129,9 @@ void status_answer(struct admin_answerer *a, struct admin_connection *c,
     struct status_list list = { 0 };
     const bool is_complete = take_status(a, c, &list);
 
-    if (is_complete) {
-        status_list_to_frozen(&list, &a->scratch.status);
+    if (is_complete)
         connection_reply(c, true, ADMIN_BODY_STATUS, sluice_v1_StatusResponse_fields,
                          &a->scratch.status);
-    }
     status_list_fini(&list);
 }
 

@@ -66,7 +66,7 @@ static void judge_epochs(const sluice_v1_ClusterStatusResponse *s, const struct 
             problem_of_node(to, PROBLEM_EPOCH, n->node,
                             "node %" PRIu32 " is in epoch %" PRIu64 ", and the leader in %" PRIu64,
                             n->node, (uint64_t)n->epoch, (uint64_t)leader->epoch);
-        else if (fault_of_member_note(n) == FAULT_KIND(PRUNE_TAKEN_BACK))
+        else if (n->note_kind == FAULT_KIND(PRUNE_TAKEN_BACK))
             problem_of_node(to, PROBLEM_LOGS_DIFFER, n->node, "node %" PRIu32 ": %.400s", n->node,
                             n->note);
     }
@@ -106,7 +106,7 @@ static bool is_of_use(const sluice_v1_ClusterStatusResponse *s, const sluice_v1_
                         "%s, and has the log to index %" PRIu64 " of %" PRIu64 "%s",
                         cluster_behind_problem(behind, n->node, n->behind_ms), n->last_index,
                         leader->commit_index,
-                        n->leader == 0 && fault_of_member_note(n) != FAULT_KIND(NO_PROGRESS)
+                        n->leader == 0 && n->note_kind != FAULT_KIND(NO_PROGRESS)
                             ? "; it hears no leader: can the others reach its peer port?"
                             : "");
         /* A voter that only applies entries late still confirms them. */
@@ -351,13 +351,13 @@ static void judge_log(const sluice_v1_NodeStatus *n, const struct problem_sink *
     if (cluster_log_problem(problem, n->node, n->leader, n->last_index, n->still_ms,
                             n->lost_node)[0] != '\0')
         problem_of_node(to, PROBLEM_LOG_STALLED, n->node, "%s", problem);
-    if (fault_of_member_note(n) == FAULT_KIND(NO_PROGRESS))
+    if (n->note_kind == FAULT_KIND(NO_PROGRESS))
         problem_of_node(to, PROBLEM_NODE_NOT_READY, n->node, "%.400s", n->note);
-    if (fault_of_member_note(n) == FAULT_KIND(DISK_SLOW))
+    if (n->note_kind == FAULT_KIND(DISK_SLOW))
         problem_of_node(to, PROBLEM_DISK_SLOW, n->node, "%.400s", n->note);
-    if (fault_of_member_note(n) == FAULT_KIND(LINK_SLOW))
+    if (n->note_kind == FAULT_KIND(LINK_SLOW))
         problem_of_node(to, PROBLEM_LINK_SLOW, n->node, "%.400s", n->note);
-    if (fault_of_member_note(n) == FAULT_KIND(LOG_DAMAGED))
+    if (n->note_kind == FAULT_KIND(LOG_DAMAGED))
         problem_of_node(to, PROBLEM_LOG_DAMAGED, n->node, "the log of node %" PRIu32 ": %.400s",
                         n->node, n->note);
     if (n->differs_from != 0)

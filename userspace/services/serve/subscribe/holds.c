@@ -295,7 +295,7 @@ int holds_write(struct cluster *c, uint64_t epoch, const sluice_v1_PositionChang
     e = cluster_ask_in(c, epoch, &request, wait_ns, reply);
     if (e == 0)
         e = cluster_wait(c, reply->index, wait_ns);
-    if (e == -EOPNOTSUPP && fault_of_reply(reply) == FAULT_KIND(UNKNOWN_REQUEST))
+    if (e == -EOPNOTSUPP && reply->kind == FAULT_KIND(UNKNOWN_REQUEST))
         snprintf(ret_sentence, bytes,
                  "the leader is of an earlier release, which knows no named subscriptions");
     else

@@ -47,15 +47,6 @@ export function decodeGeneral(bytes: Buffer, epoch: number, typeNames: TypeNames
   }, detail);
 }
 
-/** Is this serialized event a cancel or a correction? */
-export function amendsTrade(bytes: Uint8Array): boolean {
-  try {
-    return amendedId(pb.Event.decode(bytes).trade ?? {}) !== undefined;
-  } catch {
-    return false; // the node refuses a malformed event
-  }
-}
-
 function readDetail(event: pb.Event, extra: pb.Extra | undefined, typeNames: TypeNames): Detail {
   if (event.trade) return readTrade(event.trade, event.enrichment?.ownTradeFields ?? false);
   if (event.quote) return readQuote(event.quote);

@@ -26,7 +26,6 @@ export class Connection {
   typeNames: TypeNames = new Map();
   /** Gets all frames except the welcome and errors. An exception ends the connection. */
   onFrame: (frame: pb.ServerFrame) => void = () => {};
-  silenceMsMax = SILENCE_MS_MAX;
   /** The client has been connected before, so a failure does not suggest a wrong port. */
   isReconnect = false;
   /** The wall-clock time of the last frame other than an error. Unlike `silentMs`, it reveals a frozen process. */
@@ -106,7 +105,7 @@ export class Connection {
 
   #checkSilence(): void {
     if (this.#socket.isPaused()) this.#heardMs = this.#clock.nowMs;
-    if (this.silentMs >= this.silenceMsMax) this.close(this.#withHint(`no response for ${this.silenceMsMax / 1000} s`));
+    if (this.silentMs >= SILENCE_MS_MAX) this.close(this.#withHint(`no response for ${SILENCE_MS_MAX / 1000} s`));
   }
 
   #receive(chunk: Buffer): void {

@@ -240,18 +240,7 @@ export class Member implements Reader {
   async #connect(signal: AbortSignal | undefined): Promise<Connection> {
     const ready = this.#nextConnection;
     this.#nextConnection = undefined;
-    if (ready?.isOpen && ready.welcome.knowsGroups) return ready;
-    ready?.close();
-    let hasOldNode = false;
-    try {
-      return await this.cluster.connect(signal, ({ knowsGroups }) => {
-        hasOldNode ||= !knowsGroups;
-        return knowsGroups === true;
-      });
-    } catch (error) {
-      if (!hasOldNode || !(error instanceof UnavailableError)) throw error;
-      throw new RequestError('groups need release 0.7, and the nodes that respond are older', { cause: error });
-    }
+    return ready?.isOpen ? ready : await this.cluster.connect(signal);
   }
 
   #join(connection: Connection): MemberLink {

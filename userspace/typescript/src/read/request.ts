@@ -71,7 +71,7 @@ export function baseRequest(options: ConsumerOptions): pb.ISubscribe {
   try {
     const pattern = json(options.pattern, 'pattern', false) ?? '';
     if (Buffer.byteLength(pattern) > PATTERN_BYTES_MAX) throw new Error(`pattern exceeds ${PATTERN_BYTES_MAX} bytes`);
-    if (pattern.includes('\0')) throw new Error('pattern contains a NUL'); // an earlier release would cut it there
+    if (pattern.includes('\0')) throw new Error('pattern contains a NUL');
     return {
       name, pattern, shares, group, onWithdrawal,
       session: name ? randomInt(1, 2 ** 48) : undefined,

@@ -10,8 +10,6 @@ import { Finder } from './finder.js';
 import type { Withdrawal } from './types.js';
 import { decodeWithdrawal } from './withdrawal.js';
 
-/** Nodes before 0.6 send no heartbeats. A quiet log then looks like a dead node, and only a reconnect can tell. */
-const QUIET_MS_MAX = 30_000;
 const PROBE_MS = 2000;
 /** No log reaches this position, so a node ignores its Ack. */
 const PROBE_POSITION = '1-9223372036854775807-0';
@@ -36,7 +34,6 @@ export class Stream {
     onEvents: (events: ReceivedEvent[], position: string, withdrawal: Withdrawal | undefined) => void,
   ) {
     this.finder = new Finder(cluster, connection);
-    if (!connection.welcome.freshness) connection.silenceMsMax = QUIET_MS_MAX;
     connection.onFrame = ({ events: frame }) => {
       if (frame?.heartbeat) {
         if (!this.hasEnded) this.finder.takeHeartbeat(frame.heartbeat, clock.nowMs);
@@ -47,11 +44,6 @@ export class Stream {
       }
     };
     connection.send({ subscribe: request });
-  }
-
-  /** The connection ended only because an old node had nothing to send. */
-  get wasQuiet(): boolean {
-    return this.hasBegun && this.connection.silentMs >= QUIET_MS_MAX;
   }
 
   /** Sends an Ack if the node would accept it: the position must be among those that this connection has passed. */

@@ -138,7 +138,7 @@ export class Subscription {
           stream.hasEnded = false;
         }
         this.changed.notify();
-        if (signal.aborted || stream.hasEnded || stream.wasQuiet) continue;
+        if (signal.aborted || stream.hasEnded) continue;
         if (isInterruption(reason)) this.#interrupt(reason, stream.connection, share);
         else this.#judge(reason);
 

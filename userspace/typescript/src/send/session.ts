@@ -3,8 +3,7 @@
 // After a transient refusal, the session waits for the back-off and for all batches in flight. It then sends one batch
 // at a time, from the oldest event on, until a batch needs no retry.
 import { DataError, RefusedError, type SluiceError } from '../errors.js';
-import { amendsTrade } from '../event/decode.js';
-import { eventBatch, eventBytes } from '../event/slab.js';
+import { eventBatch } from '../event/slab.js';
 import type { Connection } from '../net/connection.js';
 import { pb, toNumber } from '../protobuf.js';
 import { backoffMs, type Clock } from '../wait.js';
@@ -118,9 +117,9 @@ export class Session {
     while (batch.entries.length < eventsMax && batch.bytes < windowRoom) {
       const entry = this.outbox.oldestQueued();
       if (!entry) break;
-      const obstacle = this.#obstacle(entry);
-      if (obstacle) {
-        this.outbox.fail(entry, obstacle);
+      if (entry.size > this.#batchBytesMax) {
+        const problem = `the event needs ${entry.size} bytes, but a frame holds only ${this.#batchBytesMax}`;
+        this.outbox.fail(entry, new DataError(problem));
         continue;
       }
       const bytes = batch.bytes + entry.size;
@@ -130,15 +129,6 @@ export class Session {
       batch.bytes = bytes;
     }
     return batch;
-  }
-
-  /** Returns why this node must not get the event. A node without `knowsCancels` would store a cancel as a trade. */
-  #obstacle(entry: Entry): SluiceError | undefined {
-    if (entry.size > this.#batchBytesMax) {
-      return new DataError(`the event needs ${entry.size} bytes, but a frame holds only ${this.#batchBytesMax}`);
-    }
-    const isMisread = !this.connection.welcome.knowsCancels && amendsTrade(eventBytes(entry));
-    return isMisread ? new RefusedError('UPGRADE_UNFINISHED') : undefined;
   }
 
   #takeReceipt(receipt: pb.IReceipt): void {

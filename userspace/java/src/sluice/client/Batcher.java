@@ -19,7 +19,6 @@ import sluice.client.errors.SluiceException;
 import sluice.client.errors.UnavailableException;
 import sluice.client.internal.AwakeClock;
 import sluice.client.internal.Backoff;
-import sluice.client.internal.EventBytes;
 import sluice.client.internal.Log;
 import sluice.client.internal.NodeError;
 import sluice.client.internal.WireProto;
@@ -117,8 +116,6 @@ final class Batcher {
             if (event.size > eventBytesMax()) {
                 event.fail(new DataException("the event is too large: it has " + event.bytes.length
                     + " bytes, and the node's frames have at most " + node.getFrameBytesMax(), event.mayBeStored));
-            } else if (!node.getKnowsCancels() && EventBytes.amends(event.bytes)) {
-                event.fail(new RefusedException(Reason.UPGRADE_UNFINISHED.name(), event.mayBeStored));
             } else {
                 event.isInFlight = true;
                 events.add(event);

@@ -291,13 +291,11 @@ final class Member implements Reader {
                 .setCommitted(progress.committed()));
         }
         link = new MemberLink(cluster, next, () -> {
-            if (ready != null && ready.welcome().getKnowsGroups()) {
+            if (ready != null) {
                 return ready;
-            } else if (ready != null) {
-                ready.close();
             }
             Thread.sleep(pauseMs);
-            return dialer.connectForGroup();
+            return dialer.connect();
         });
     }
 

@@ -348,7 +348,7 @@ public final class SluiceConsumer implements AutoCloseable {
             return new SluiceConsumer(this);
         }
 
-        /** A node of an earlier release cuts a pattern at a NUL, and refuses a long one without naming the limit. */
+        /** Refuses a pattern that no node takes, before a connection is opened. */
         private void checkPattern() {
             int bytes = request.getPatternBytes().size();
             if (bytes > PATTERN_BYTES_MAX) {

@@ -25,8 +25,6 @@ import sluice.client.internal.WireProto.Subscribe;
 /** One Subscribe request on one connection: decodes its frames, and sends the Fetcher's Acks. One thread uses it. */
 final class Subscription {
     private static final int HEARTBEAT_MS = 3000;
-    // Nodes before release 0.6 send no heartbeats, so only a new connection tells a quiet log from a hung node.
-    private static final int QUIET_MS = 30_000;
     private static final long PROBE_NS = 2_000_000_000L;
     // No log reaches this position, so a node ignores its Ack.
     private static final String PROBE_POSITION = "1-9223372036854775807-0";
@@ -80,7 +78,7 @@ final class Subscription {
         hasDrained = hasDrained || connection.isDrained();
         byte[] bytes = connection.read();
         if (bytes == null) {
-            if (connection.silentMs() >= (connection.welcome().hasFreshness() ? Connection.SILENCE_MS : QUIET_MS)) {
+            if (connection.silentMs() >= Connection.SILENCE_MS) {
                 throw new SocketTimeoutException("the node is silent");
             }
             return null;

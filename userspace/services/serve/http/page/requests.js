@@ -18,21 +18,13 @@ export function reason(error) {
   return (needsToken(error) ? 'You may not see this: ' : '') + error.message
 }
 
-/**
- * Is this the error of an older node for a path that it does not know? Such a node sends no kind of error, so this is a copy of its
- * sentence. The node that has served this page knows all paths that the page asks for.
- * @param {string} error
- */
-const lacksRoute = error => error.startsWith('there is nothing at this path')
-
 /** @param {string} path @param {AbortSignal} signal */
 export async function ask(path, signal) {
   const token = sessionStorage.getItem('token')
   const answer = await fetch(path, { headers: token ? { Authorization: 'Bearer ' + token } : {}, signal })
   if (answer.ok) return answer
   const { error = 'the node answers ' + answer.status } = await answer.json().catch(() => ({}))
-  const refusal = new Refusal(answer.status,
-    lacksRoute(error) ? 'This node cannot show this. It may run an earlier release.' : error)
+  const refusal = new Refusal(answer.status, error)
   if (needsToken(refusal)) dispatchEvent(new Event('unauthorized'))
   throw refusal
 }

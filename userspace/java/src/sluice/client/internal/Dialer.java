@@ -12,11 +12,9 @@ import java.util.Deque;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Predicate;
 import javax.net.ssl.SSLContext;
 import sluice.client.errors.AuthException;
-import sluice.client.errors.RequestException;
 import sluice.client.errors.UnavailableException;
 import sluice.client.internal.WireProto.ClientFrame;
 import sluice.client.internal.WireProto.Hello;
@@ -74,22 +72,6 @@ public final class Dialer {
 
     public Connection connect() throws InterruptedException {
         return connect(welcome -> true);
-    }
-
-    /** Connects to a node that knows groups. An older node would ignore the group, and serve only one share. */
-    public Connection connectForGroup() throws InterruptedException {
-        AtomicBoolean hasOldNode = new AtomicBoolean();
-        try {
-            return connect(welcome -> {
-                hasOldNode.compareAndSet(false, !welcome.getKnowsGroups());
-                return welcome.getKnowsGroups();
-            });
-        } catch (UnavailableException e) {
-            if (hasOldNode.get()) {
-                throw new RequestException("groups need release 0.7, and the nodes that respond are older");
-            }
-            throw e;
-        }
     }
 
     /** Tries each address once. Throws an AuthException or UnavailableException with all causes if none is suitable. */

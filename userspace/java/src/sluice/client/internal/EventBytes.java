@@ -41,17 +41,6 @@ public final class EventBytes {
         return bytes.toByteArray();
     }
 
-    /** Returns whether the event cancels or corrects a trade. */
-    public static boolean amends(byte[] event) {
-        try {
-            ByteString trade = trade(UnsafeByteOperations.unsafeWrap(event));
-            return !Fields.get(trade, EventProto.Trade.CANCELS_FIELD_NUMBER).isEmpty()
-                || !Fields.get(trade, EventProto.Trade.CORRECTS_FIELD_NUMBER).isEmpty();
-        } catch (IOException e) {
-            return false;
-        }
-    }
-
     /**
      * Parses an event from the log. Early releases stored producers' own data under the field numbers that now mean
      * extra, bar, cancels and corrects. The result leaves out such data, so that it cannot be misread.

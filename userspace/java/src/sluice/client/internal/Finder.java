@@ -59,7 +59,7 @@ public final class Finder implements AutoCloseable {
         Dialer dialer = new Dialer(cluster, Hello.newBuilder().setReads(true));
         while (true) {
             try {
-                offer(dialer.connect(welcome -> welcome.hasFreshness() && isBetter(welcome.getFreshness(), own)));
+                offer(dialer.connect(welcome -> isBetter(welcome.getFreshness(), own)));
                 return;
             } catch (SluiceException e) {
                 Thread.sleep(PAUSE_MS_PER_NODE * cluster.addresses().size());
