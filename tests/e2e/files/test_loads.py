@@ -286,29 +286,6 @@ def test_revised_bars_and_other_lengths_get_no_warning(node: Node) -> None:
     assert "bar length" in source.send(bars(2), "--replace", code=1)["said"]
 
 
-@pytest.mark.parametrize("has_source", [False, True])
-@releases.needs_releases
-def test_databentos_trades_of_release_0_4_count_once(node: Node, has_source: bool) -> None:
-    def trades() -> int:
-        return int(node.cli("query", "--symbol", source.name, "--type", "trade", "--count").stdout)
-
-    source = Source(node)
-    source.words = source.words[0 if has_source else 2:]
-    head = ("ts_recv,ts_event,rtype,publisher_id,instrument_id,action,side,price,size,flags,ts_in_delta,bid_px_00,"
-            "ask_px_00,bid_sz_00,ask_sz_00,bid_pb_00,ask_pb_00,symbol\n")
-    row = 2 * "2024-03-04T15:00:00.000000500Z," + f"194,22,77,T,N,1.500000000,1,192,0,1.0,2.0,5,6,22,23,{source.name}\n"
-    source.send(head + 2 * row, binaries=releases.earlier("0.4", "sluice"))
-    resumed = pathlib.Path(source.file(head + row + row.replace("2024-03-04", "bad") + 2 * row))
-    source.send(resumed, code=4)
-    assert "other_rows" not in source.send(head + 2 * row) and trades() == 2
-    assert "stored by an earlier run" in source.send(resumed, "--skip-bad", code=4)["said"] and trades() == 3
-    for rows, words in (3, "--batch 1"), (3, ""), (3, "--replace"):
-        assert "other_rows" not in source.send(head + rows * row, *words.split())
-        assert trades() == rows
-    if not has_source:
-        assert "and 1 more" in source.send(head + row, "--replace")["said"]
-
-
 def test_a_profile_gives_the_admins_access_and_a_producer_only_compares() -> None:
     address = f"127.0.0.1:{free_port()}"
     cluster = Cluster("rights", ingest__tcp__tls="true")

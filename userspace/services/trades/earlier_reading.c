@@ -332,7 +332,7 @@ int earlier_reading_find(struct parts *parts, const struct query *within,
 
         if (t.is_stored)
             s.stored[s.stored_n++] = *sample;
-        s.n += !t.is_stored && !(t.is_found && q->matches_trades);
+        s.n += !t.is_stored;
     }
     const bool is_found =
         s.n >= PRICES_MIN &&

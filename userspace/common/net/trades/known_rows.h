@@ -21,7 +21,7 @@
 enum rows_kind {
     ROWS_FIND,
     ROWS_FIND_IF_WITHDRAWN, /* the node searches only if the source has withdrawals */
-    ROWS_FIND_LEGACY,       /* the digests are those of row_legacy_digest() */
+    ROWS_FIND_LEGACY,       /* with row_legacy_digest(); only commands of 0.8 ask this */
     ROWS_COUNT,
     ROWS_FIND_VALUES, /* the digests are those of row_values_digest(); it searches up to as_of */
 };

@@ -60,8 +60,7 @@ static size_t symbols_list(struct rows_question *q, const struct asked_row *row,
 }
 
 /* Asks about sorted rows of one source. */
-static int rows_ask(struct row_check *c, enum rows_kind kind, const char *source,
-                    const struct asked_row *row, size_t n)
+static int rows_ask(struct row_check *c, enum rows_kind kind, const struct asked_row *row, size_t n)
 {
     struct rows_question q;
     char own[KNOWN_SOURCE_BYTES] = "";
@@ -76,7 +75,7 @@ static int rows_ask(struct row_check *c, enum rows_kind kind, const char *source
         q.symbols = 0;
     for (size_t i = 0; i < n; i++)
         q.row[i] = row[i].digest;
-    const int e = row_check_ask(c, source ?: own, &q);
+    const int e = row_check_ask(c, own, &q);
 
     if (e < 0 && e != -EACCES)
         return e;
@@ -111,8 +110,7 @@ static int asked_compare(const void *left, const void *right)
 }
 
 /* Asks one question for each source. */
-static int sources_ask(struct row_check *c, enum rows_kind kind, const char *source,
-                       struct asked_row *row, size_t n)
+static int sources_ask(struct row_check *c, enum rows_kind kind, struct asked_row *row, size_t n)
 {
     int e = 0;
 
@@ -120,14 +118,14 @@ static int sources_ask(struct row_check *c, enum rows_kind kind, const char *sou
     for (size_t from = 0, end = 0; e == 0 && from < n; from = end) {
         while (end < n && row[end].source_hash == row[from].source_hash)
             end++;
-        e = rows_ask(c, kind, source, row + from, end - from);
+        e = rows_ask(c, kind, row + from, end - from);
     }
     return e;
 }
 
 /* Asks about all rows at once, or with by_symbol in groups whose symbols fit into a question. */
-static int groups_ask(struct row_check *c, enum rows_kind kind, const char *source,
-                      struct asked_row *row, size_t n, bool by_symbol)
+static int groups_ask(struct row_check *c, enum rows_kind kind, struct asked_row *row, size_t n,
+                      bool by_symbol)
 {
     int e = 0;
 
@@ -135,7 +133,7 @@ static int groups_ask(struct row_check *c, enum rows_kind kind, const char *sour
         struct rows_question names = { 0 };
 
         group = by_symbol && row->symbol.n > 0 ? symbols_list(&names, row, n) : n;
-        e = sources_ask(c, kind, source, row, group);
+        e = sources_ask(c, kind, row, group);
     }
     return e;
 }
@@ -166,11 +164,11 @@ int row_check_find_digests(struct row_check *c, struct asked_row *row, size_t n,
         if (needs_question(c, ROWS_FIND, &row[i]))
             row[waiting++] = row[i];
     }
-    return groups_ask(c, ROWS_FIND, NULL, row, waiting, by_symbol);
+    return groups_ask(c, ROWS_FIND, row, waiting, by_symbol);
 }
 
-int row_check_find(struct row_check *c, enum rows_kind kind, const char *source,
-                   const struct row_fields *row, size_t n, struct row_verdict *ret)
+int row_check_find(struct row_check *c, enum rows_kind kind, const struct row_fields *row, size_t n,
+                   struct row_verdict *ret)
 {
     struct asked_row asked[KNOWN_ROWS_MAX];
     size_t waiting = 0;
@@ -189,16 +187,13 @@ int row_check_find(struct row_check *c, enum rows_kind kind, const char *source,
         a->verdict = &ret[i];
         if (!needs_question(c, kind, a))
             continue;
-        if (kind != ROWS_FIND_LEGACY)
-            a->digest = row_digest_make(&row[i]);
-        else if (!row_legacy_digest(&row[i], false, &a->digest))
-            continue;
+        a->digest = row_digest_make(&row[i]);
         waiting = (waiting + 1) % KNOWN_ROWS_MAX;
         if (waiting == 0)
-            e = groups_ask(c, kind, source, asked, KNOWN_ROWS_MAX,
+            e = groups_ask(c, kind, asked, KNOWN_ROWS_MAX,
                            is_sorted_by_symbol(asked, KNOWN_ROWS_MAX));
     }
-    return e ?: groups_ask(c, kind, source, asked, waiting, is_sorted_by_symbol(asked, waiting));
+    return e ?: groups_ask(c, kind, asked, waiting, is_sorted_by_symbol(asked, waiting));
 }
 
 uint64_t row_check_withdrawn_last(const struct row_check *c, const struct row_fields *row)

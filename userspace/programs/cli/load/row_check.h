@@ -36,10 +36,10 @@ struct asked_row {
 
 /* Asks one question. The response is in c->known. */
 int row_check_ask(struct row_check *c, const char *source, const struct rows_question *rows);
-/* Gives each row a verdict; one without an id is new. The node searches in the row's own source,
- * or with ROWS_FIND_LEGACY in `source`. A source that the sender may not write counts as empty. */
-int row_check_find(struct row_check *c, enum rows_kind kind, const char *source,
-                   const struct row_fields *row, size_t n, struct row_verdict *ret);
+/* Gives each row a verdict; one without an id is new. The node searches in the row's own source.
+ * A source that the sender may not write counts as empty. */
+int row_check_find(struct row_check *c, enum rows_kind kind, const struct row_fields *row, size_t n,
+                   struct row_verdict *ret);
 /* The same with ROWS_FIND for up to KNOWN_ROWS_MAX rows, whose array it overwrites. With by_symbol,
  * each question has so few symbols that it can name them. */
 int row_check_find_digests(struct row_check *c, struct asked_row *row, size_t n, bool by_symbol);

@@ -108,7 +108,7 @@ int row_list_find(const struct row_list *l, struct row_check *c, const struct ro
                             l->is_by_series ? series_compare : time_compare);
         }
         if (found == NULL)
-            return row_check_find(c, ROWS_FIND, NULL, row, n, ret);
+            return row_check_find(c, ROWS_FIND, row, n, ret);
         ret[i] = found->verdict;
     }
     return 0;

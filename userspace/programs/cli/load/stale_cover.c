@@ -42,7 +42,6 @@ static int on_covered(void *search, const struct row_fields *f, struct log_place
     struct cover_search *s = search;
     const struct file_rows *rows = s->scan.plan->rows;
     const struct cover_span *span = cover_find(&rows->cover, f);
-    struct row_digest legacy;
 
     if (span == NULL || span < s->read_from || span >= s->read_end)
         return CLI_OK;
@@ -52,8 +51,7 @@ static int on_covered(void *search, const struct row_fields *f, struct log_place
         *row |= FILE_ROW_MATCHED;
         return CLI_OK;
     }
-    if (digest_map_find(&rows->variants, file_rows_variant(f)) == NULL &&
-        !row_legacy_digest(f, true, &legacy))
+    if (digest_map_find(&rows->variants, file_rows_variant(f)) == NULL)
         return variant_refuse(&rows->cover.series[span->series], f->ns);
     s->scan.plan->events++;
     stale_extent_add(&s->all, f->ns, at);

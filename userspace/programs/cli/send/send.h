@@ -155,7 +155,7 @@ struct send_totals {
     uint64_t unconfirmed;    /* stored, but the other region has not confirmed them as was wanted */
     uint64_t degraded;       /* of accepted and duplicates: not durable in the other region */
     uint64_t at_risk;        /* of those and of skipped ones: see send_rollback.h */
-    uint64_t read_otherwise; /* of duplicates: stored as release 0.3 read them */
+    uint64_t read_otherwise; /* of duplicates: stored with other contents */
     uint64_t twins;          /* of duplicates: trades that were matched by their trade ids */
     uint64_t lines_bad;
     uint64_t scaled;     /* stored with whole numbers beside a scale; over UDP: sent */
@@ -206,7 +206,7 @@ struct send_events {
     char full_name[PATH_MAX + UNPACK_NAME_BYTES]; /* with all folders, which may name a symbol */
     bool is_open, is_json, is_planned;
     enum send_market market;
-    /* Its events have more than release 0.3 read, and the digests that it gave them as ids. So a
+    /* Its ids leave out the volume or the symbol's suffix, which stored events may lack. So a
      * stored event with the same id and other contents is the same row. */
     bool keeps_old_ids;
     struct input input;
@@ -629,8 +629,6 @@ int send_compare_find(struct send_run *r);
 int send_compare_fail(struct send_run *r, int e);
 /* Prepares the batch for sending, and asks only if necessary. Returns 0 or an exit code. */
 int send_compare_batch(struct send_run *r);
-/* Has release 0.4 read this file, of Databento's cmbp-1, tcbbo or mbo, as a plain table? */
-bool send_compare_is_legacy(const struct send_events *e);
 /* Called before each batch. It may spare send_compare_end() its questions. */
 void send_compare_early(struct send_run *r);
 /* Sets load->other_rows, after the last receipt of a plain send. */

@@ -3,7 +3,7 @@
  * rows from being sent if they have a copy under another id, and warns about other events in the
  * cover.
  *
- * Memory:  the cover, and an entry for each trade of the open file that release 0.4 has stored.
+ * Memory:  the cover.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -23,17 +23,12 @@ struct send_compare *send_compare_open(struct send_run *r)
 {
     struct send_compare *c = cli_alloc(sizeof *c);
 
-    r->load->via = c->check.via = c->legacy_check.via = send_tcp_check_begin(r->tcp);
+    r->load->via = c->check.via = send_tcp_check_begin(r->tcp);
     c->live_ns = clock_unix_ns() - KNOWN_LIVE_MS * NS_PER_MS;
     return c;
 }
 
-void send_compare_reset(struct send_compare *c)
-{
-    row_check_reset(&c->check);
-    row_check_reset(&c->legacy_check);
-    digest_map_fini(&c->legacy_paired);
-}
+void send_compare_reset(struct send_compare *c) { row_check_reset(&c->check); }
 
 void send_compare_close(struct send_compare *c)
 {
@@ -61,52 +56,6 @@ void send_compare_cover(struct send_run *r)
 
 /* --- rows ------------------------------------------------------------------------------------- */
 
-bool send_compare_is_legacy(const struct send_events *e)
-{
-    return e->mapped != NULL && e->mapping_name != NULL &&
-           strcmp(e->mapping_name, "databento") == 0 &&
-           mapper_has_column(e->mapped->mapper, "action") &&
-           (mapper_has_column(e->mapped->mapper, "bid_pb_00") ||
-            mapper_has_column(e->mapped->mapper, "order_id"));
-}
-
-/* Pairs each trade that release 0.4 has stored with one row: equal rows are distinct trades. */
-static int legacy_find(struct send_run *r)
-{
-    const char *source = r->options->source ?: SEND_SOURCE;
-    struct row_verdict found[SEND_BATCH_EVENTS_MAX];
-    struct send_compare *c = r->compare;
-    const int e =
-        row_check_find(&c->legacy_check, ROWS_FIND_LEGACY, source, c->row, r->batch->n, found);
-
-    if (c->legacy_member != r->events.members)
-        digest_map_fini(&c->legacy_paired);
-    c->legacy_member = r->events.members;
-    for (size_t i = 0; e == 0 && i < r->batch->n; i++) {
-        struct row_digest d;
-
-        if (found[i].state == ROW_DIFFERS && !c->has_warned_of_legacy) {
-            c->has_warned_of_legacy = true;
-            send_error(0,
-                       "%s: warning: the source \"%s\" has these trades with other prices, read as "
-                       "a plain table. Both loads count until you withdraw the earlier one",
-                       r->events.name, source);
-        }
-        if (found[i].state != ROW_COPIED || !row_legacy_digest(&c->row[i], false, &d))
-            continue;
-        uint64_t *paired =
-            digest_map_add(&c->legacy_paired, (d.name ^ d.contents) + d.ns * (d.name | 1));
-
-        ++*paired;
-        if (*paired <= found[i].copies && c->verdict[i].state < ROW_COPIED) {
-            c->verdict[i] = found[i];
-            c->is_elsewhere[i] = r->options->source == NULL;
-            c->legacy_elsewhere += c->is_elsewhere[i];
-        }
-    }
-    return e;
-}
-
 int send_compare_find(struct send_run *r)
 {
     struct send_compare *c = r->compare;
@@ -116,14 +65,12 @@ int send_compare_find(struct send_run *r)
         if (!row_read(r, i, &c->row[i]))
             c->row[i].id.n = 0;
         c->verdict[i] = (struct row_verdict){ 0 };
-        c->is_elsewhere[i] = false;
     }
     if (r->replace != NULL)
         e = send_replace_find(r);
     else if (send_tcp_withdrawn_last(r->tcp) > 0)
-        e = row_check_find(&c->check, ROWS_FIND_IF_WITHDRAWN, NULL, c->row, r->batch->n,
-                           c->verdict);
-    return e == 0 && send_compare_is_legacy(&r->events) ? legacy_find(r) : e;
+        e = row_check_find(&c->check, ROWS_FIND_IF_WITHDRAWN, c->row, r->batch->n, c->verdict);
+    return e;
 }
 
 int send_compare_fail(struct send_run *r, int e)
@@ -146,12 +93,11 @@ int send_compare_batch(struct send_run *r)
         c->has_single_trades = r->events.covered_source != NULL;
     }
     if (c == NULL || r->options->generation > 0 || c->is_unsupported ||
-        (r->replace == NULL && send_tcp_withdrawn_last(r->tcp) == 0 &&
-         !send_compare_is_legacy(&r->events)))
+        (r->replace == NULL && send_tcp_withdrawn_last(r->tcp) == 0))
         return 0;
     if (!r->load->can_compare) {
         c->is_unsupported = true;
-        return send_error(0, MAY_DOUBLE "the node is of an earlier release, or takes no readers");
+        return send_error(0, MAY_DOUBLE "the node takes no readers");
     }
     int e = send_compare_find(r);
 
@@ -233,14 +179,12 @@ uint64_t send_compare_other_sources(struct send_run *r, const struct cover *cove
 {
     const struct send_compare *c = r->compare;
     const sluice_v1_TradesQuestion *searched = &c->searched;
-    const bool is_legacy_load = c->legacy_elsewhere > 0;
     /* A resumed run has not matched all rows, and one aggregate matches several trades. */
-    const bool is_exact =
-        r->resume.events == 0 && (is_legacy_load || (r->replace != NULL && c->has_single_trades));
+    const bool is_exact = r->resume.events == 0 && r->replace != NULL && c->has_single_trades;
     uint64_t sum = 0;
 
-    for (unsigned i = 0; matched > 0 && i < (is_legacy_load ? 1u : searched->sources_count); i++) {
-        const char *source = is_legacy_load ? SEND_SOURCE : searched->sources[i];
+    for (unsigned i = 0; matched > 0 && i < searched->sources_count; i++) {
+        const char *source = searched->sources[i];
         const uint64_t events = other_source_count(r, cover, source);
 
         if (events > matched && is_exact)
@@ -259,8 +203,7 @@ uint64_t send_compare_other_sources(struct send_run *r, const struct cover *cove
 static int surplus_correct(struct send_run *r)
 {
     struct send_compare *c = r->compare;
-    const uint64_t elsewhere =
-        send_compare_other_sources(r, &c->cover, r->tcp->totals.twins + c->legacy_elsewhere);
+    const uint64_t elsewhere = send_compare_other_sources(r, &c->cover, r->tcp->totals.twins);
     uint64_t events = 0, rows = 0;
     const int e = elsewhere > 0 ? row_check_count(&c->check, &c->cover, NULL, &events) : 0;
 
@@ -287,8 +230,7 @@ void send_compare_end(struct send_run *r)
     row_check_reset(&c->check);
     c->check.via->gives_up = count_gives_up;
     cover_sort(&c->cover);
-    if (c->early.is_new && c->legacy_elsewhere == 0 && c->early.first == first &&
-        c->early.from_ns == cover_first_ns(&c->cover))
+    if (c->early.is_new && c->early.first == first && c->early.from_ns == cover_first_ns(&c->cover))
         return;
     const int e = row_check_surplus(&c->check, &c->cover, first - (first > 0), &r->load->other_rows)
                       ?: surplus_correct(r);

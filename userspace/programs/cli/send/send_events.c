@@ -362,7 +362,7 @@ static int generation_append(struct send_events *e, struct send_batch *batch)
     }
     assert(batch->bytes + more <= sizeof batch->data);
     send_batch_suffix(batch, i, event, (size_t)(id - event), suffix);
-    batch->keeps_old_ids = false; /* release 0.3 had no generations */
+    batch->keeps_old_ids = false;
     return 1;
 }
 

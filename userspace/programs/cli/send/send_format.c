@@ -7,7 +7,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <xxhash.h>
 
 #include "base/clock.h"
 #include "cli/common/cli.h"
@@ -38,8 +37,8 @@ int send_format_check(struct send_options *o)
     return 0;
 }
 
-/* A printed copy of a ready format gives the events of that format. One that release 0.3 has
- * printed lacks the line, and keeps the source that its events have. */
+/* A printed copy of a ready format gives the events of that format. A mapping without
+ * that line keeps its own source. */
 static void based_on_find(struct send_events *e)
 {
     const char *line = strstr(e->own_text, SEND_BASED_ON);
@@ -48,22 +47,6 @@ static void based_on_find(struct send_events *e)
         sscanf(line + strlen(SEND_BASED_ON), "%63s", e->based_on) != 1 ||
         mapping_list_find(mapping_ready_list, mapping_ready_list_bytes, e->based_on) == NULL)
         e->based_on[0] = '\0';
-}
-
-/* A node of release 0.3 sends its ready format for a vendor's name, as if it were the cluster's. */
-static bool is_released_vendor(const char *text)
-{
-    static const uint64_t hashes[] = {
-        0xe55df3778964e980, /* bybit */
-        0xa96ae47acb65ef51, /* kraken */
-        0xe66d0848ae5c0006, /* okx */
-        0x1884a0ad76538c81, /* polygon */
-    };
-
-    for (size_t i = 0; i < sizeof hashes / sizeof *hashes; i++)
-        if (XXH3_64bits(text, strlen(text)) == hashes[i])
-            return true;
-    return false;
 }
 
 int send_format_find(struct send_events *e)
@@ -75,7 +58,7 @@ int send_format_find(struct send_events *e)
     char names[256];
     int rc;
 
-    if (text == NULL || (ready != NULL && is_released_vendor(text)))
+    if (text == NULL)
         text = ready;
     /* A cluster's own format wins over a vendor's name. */
     if (name != NULL && (text == NULL || (ready != NULL && strcmp(text, ready) == 0)) &&

@@ -440,7 +440,6 @@ static void on_event(void *guard, const struct send_events *e, const void *event
         g->is_named = e->capture != NULL || (e->mapped != NULL && !e->is_planned);
         g->is_of_exchange = e->mapped != NULL && e->mapping_name != NULL &&
                             trade_format_find(e->mapping_name) != NULL;
-        g->question.matches_trades = send_compare_is_legacy(e);
     }
     if (row_fields_read(&f, event, bytes))
         reading_add(&g->reading, &f, g->suffix_bytes);

@@ -1,9 +1,9 @@
 /*
  * send_load_print.c - prints the commands that withdraw a load, and those that replace it.
  *
- * A replacement is this run's command with --replace. Pipes, rows without ids and nodes before 0.6
- * need a new generation instead, which stores every row again. So all known loads of the files are
- * withdrawn first, and no commands are printed if an unknown load has some of the rows.
+ * A replacement is this run's command with --replace. Pipes, rows without ids and nodes without
+ * readers need a new generation instead, which stores every row again. So all known loads of the
+ * files are withdrawn first, and no commands are printed if an unknown load has some of the rows.
  */
 #include "cli/send/send_load.h"
 
@@ -415,8 +415,7 @@ static void replace_print(const struct send_load *l, const char *why)
 {
     if (!can_replace(l)) {
         send_error(0, "%s, use --replace, which %s", why,
-                   send_replace_obstacle(l->options)
-                       ?: "needs a node of release 0.6 that takes readers");
+                   send_replace_obstacle(l->options) ?: "needs a node that takes readers");
         return;
     }
     const struct choice c = choice_make(l, TO_CHECK);

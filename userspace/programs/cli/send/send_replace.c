@@ -171,8 +171,7 @@ int send_replace_finish(struct send_run *r)
         return send_error(rc, UNFINISHED);
     stale_settle(&p->plan);
     send_replace_leftovers_warn(r, 0);
-    send_compare_other_sources(r, &p->rows.cover,
-                               p->rows.contents.n - p->found.shown + p->found.elsewhere);
+    send_compare_other_sources(r, &p->rows.cover, p->rows.contents.n - p->found.shown);
     return 0;
 }
 

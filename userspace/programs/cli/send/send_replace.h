@@ -21,9 +21,8 @@
 
 /* The result of one comparison. */
 struct comparison {
-    uint64_t shown;     /* distinct rows with a visible copy */
-    uint64_t elsewhere; /* those of them whose copy has another source */
-    uint64_t events;    /* visible events in the cover */
+    uint64_t shown;  /* distinct rows with a visible copy */
+    uint64_t events; /* visible events in the cover */
     uint64_t id_bytes_max;
     uint64_t kept;           /* copies in the rows' own sources that are older than this run */
     uint64_t first_index;    /* the first record with such a copy */
@@ -55,7 +54,7 @@ struct send_replace {
 
 static inline bool send_replace_has_stale(const struct comparison *found)
 {
-    return found->events != found->shown - found->elsewhere;
+    return found->events != found->shown;
 }
 
 static inline int send_replace_exit(int cli_exit)

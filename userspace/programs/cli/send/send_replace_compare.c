@@ -62,7 +62,7 @@ static int row_add(struct send_run *r)
 }
 
 static void verdict_take(struct send_replace *p, const struct row_fields *f,
-                         const struct row_verdict *v, bool is_elsewhere)
+                         const struct row_verdict *v)
 {
     struct comparison *found = &p->found;
 
@@ -77,9 +77,6 @@ static void verdict_take(struct send_replace *p, const struct row_fields *f,
         return;
     *row |= FILE_ROW_SHOWN;
     found->shown++;
-    found->elsewhere += is_elsewhere;
-    if (is_elsewhere)
-        return;
     found->kept += p->before == 0 || v->index <= p->before;
     found->first_index = MIN(found->first_index ?: v->index, v->index);
     found->shown_from_ns = MIN(found->shown_from_ns ?: f->ns, f->ns);
@@ -113,7 +110,7 @@ static int member_compare(struct send_run *r)
         if (e < 0)
             return send_compare_fail(r, e);
         for (size_t i = 0; i < b->n; i++)
-            verdict_take(p, &c->row[i], &c->verdict[i], c->is_elsewhere[i]);
+            verdict_take(p, &c->row[i], &c->verdict[i]);
     }
     return 0;
 }
@@ -178,7 +175,7 @@ int send_replace_compare(struct send_run *r)
         return rc;
     cover_sort(&p->rows.cover);
     /* If the sources have nothing but the copies, no span needs a count of its own. */
-    p->found.events = p->found.shown - p->found.elsewhere;
+    p->found.events = p->found.shown;
     rc = row_check_has_only(&r->compare->check, &p->rows.cover, p->found.events);
     if (rc == 0)
         rc = row_check_count(&r->compare->check, &p->rows.cover, NULL, &p->found.events);

@@ -49,7 +49,7 @@ static struct cover_motion motion_find(const struct send_run *r)
 {
     const struct send_replace *p = r->replace;
     const struct comparison *found = &p->found;
-    const bool adds_rows = p->rows.contents.n - found->elsewhere > found->events;
+    const bool adds_rows = p->rows.contents.n > found->events;
     bool is_repeat = false; /* the last load had these very files, as on a holiday */
 
     for (size_t i = 0; i < r->load->ranges; i++)

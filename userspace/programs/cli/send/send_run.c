@@ -15,7 +15,6 @@
 #include "base/clock.h"
 #include "cli/send/send_load.h"
 
-#define LEGACY_OVERLAP  4096u /* events; more than share one nanosecond */
 #define ROWS_PAUSE_NS   (50 * NS_PER_MS)
 #define ROW_STALL_NS    (30 * NS_PER_S)
 #define ROWS_BYTES_FULL (SEND_BATCH_BYTES_MAX - 512) /* one more row fits into a frame */
@@ -119,11 +118,9 @@ static int event_read(struct send_run *r)
     return rc;
 }
 
-/* A resumed run repeats the last rows if equal rows are paired with stored trades by counting. */
 static bool is_skipped(const struct send_run *r, uint64_t ordinal)
 {
-    return ordinal + r->events.overlap < r->resume.events &&
-           (ordinal + LEGACY_OVERLAP < r->resume.events || !send_compare_is_legacy(&r->events));
+    return ordinal + r->events.overlap < r->resume.events;
 }
 
 /* Events that an earlier run has stored are read all the same: ids, joined rows and the rejects

@@ -89,17 +89,9 @@ struct send_compare {
         bool is_new;      /* before that record, their source had no events from this time on */
     } early;
 
-    /* For the trades of Databento that release 0.4 has stored. */
-    struct row_check legacy_check;
-    struct digest_map legacy_paired; /* counts the equal rows of the member legacy_member */
-    uint64_t legacy_member;
-    bool has_warned_of_legacy;
-    uint64_t legacy_elsewhere; /* rows whose copy has another source */
-
     /* The results of send_compare_find() for each event of the batch. */
     struct row_fields row[SEND_BATCH_EVENTS_MAX];
     struct row_verdict verdict[SEND_BATCH_EVENTS_MAX];
-    bool is_elsewhere[SEND_BATCH_EVENTS_MAX]; /* the copy has another source */
 };
 
 /* For a run in which up to `matched` rows have their copies in other sources, such as an exchange's
