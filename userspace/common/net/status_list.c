@@ -20,6 +20,7 @@ void status_list_fini(struct status_list *l)
 
 void status_list_add_job(struct status_list *l, const sluice_v1_JobStatus *job)
 {
+    assert(l->jobs_count <= l->jobs_room);
     if (ALLOC_GROW(l->jobs, l->jobs_room, l->jobs_count + 1))
         l->jobs[l->jobs_count++] = *job;
     else
@@ -56,6 +57,7 @@ void status_list_add_note(struct status_list *l, sluice_v1_FaultKind kind, const
 {
     sluice_v1_StatusNote note = { .kind = kind };
 
+    assert(l->notes_count <= l->notes_room);
     copy_text(note.text, sizeof note.text, text);
     if (status_list_has_note(l, note.text))
         return;
@@ -108,6 +110,7 @@ void status_list_page(const struct status_list *l, const sluice_v1_StatusPageReq
 
 void status_list_add_page(struct status_list *l, const sluice_v1_StatusPage *page)
 {
+    assert(page->items_count <= STATUS_PAGE_ITEMS);
     for (pb_size_t i = 0; i < page->items_count; i++) {
         const sluice_v1_StatusItem *item = &page->items[i];
 
