@@ -173,6 +173,7 @@ static const struct expected_route {
     { "/", ANYBODY },
     { "/page/main.js", ANYBODY },
     { "/metrics", READERS },
+    { "/whoami", READERS },
     { "/cluster", READERS },
     { "/refusals", READERS },
     { "/refused", READERS, true },

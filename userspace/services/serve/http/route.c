@@ -9,6 +9,7 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "base/json/json_make.h"
 #include "event/event_json.h"
 #include "serve/cluster/state.h"
 #include "serve/health/view_request.h"
@@ -193,6 +194,16 @@ static void answer_openapi(struct http_answerer *a, struct http_connection *c)
     http_answer(c, 200, "application/json", openapi_json, openapi_json_bytes);
 }
 
+/* A client that comes here may read, so it is a reader at least. */
+static void answer_whoami(struct http_answerer *a, struct http_connection *c)
+{
+    json_t *who = JSON_MAKE(MEMBER("name", c->access.name),
+                            MEMBER("role", c->access.is_admin ? "admin" : "reader"));
+
+    (void)a;
+    http_answer_json(c, who, "the client's identity", 0);
+}
+
 /* --- one event -------------------------------------------------------------------------------- */
 
 static int find_event(struct http_answerer *a, const struct event_path *path, struct event_out *ret)
@@ -289,6 +300,7 @@ static const struct route {
     { "/health/caught-up", answer_caught_up, OPEN, false },
     { "/metrics", answer_metrics, ADMIN_STATUS, false },
     { "/openapi.json", answer_openapi, OPEN, false },
+    { "/whoami", answer_whoami, ADMIN_STATUS, false },
     { "/cluster", http_answer_cluster, ADMIN_CLUSTER_STATUS, true },
     { "/refusals", http_answer_refusals, ADMIN_LEDGER, false },
     { "/refused", http_answer_refused, ADMIN_WHY, true },
