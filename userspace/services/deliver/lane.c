@@ -157,11 +157,11 @@ static bool weigh_attempt(struct runner *r, const struct ending *end, struct ite
 }
 
 static void tell_attempt(struct lane *l, struct ending *end, struct item *const *item, size_t n,
-                         bool probe, bool progress, const struct target_outcome *o)
+                         bool probe, size_t delivered, const struct target_outcome *o)
 {
     struct runner *r = l->runner;
     const enum target_role role = end->role;
-    const bool failed = o->result == TARGET_FAILED;
+    const bool failed = o->result == TARGET_FAILED, progress = delivered > 0;
     const uint64_t now_ns = clock_monotonic_ns();
 
     pthread_mutex_lock(&r->lock);
@@ -174,7 +174,7 @@ static void tell_attempt(struct lane *l, struct ending *end, struct item *const 
         r->resumes_ns = clock_unix_ns() + (r->breaker[role].until_ns - now_ns);
     end->met_outage = r->evidence[role].is_out;
     r->failing[role] = o->result != TARGET_DONE;
-    r->counts.failures += failed;
+    r->counts.failures += failed || delivered < n; /* also if the target has refused events */
     if (o->result != TARGET_DONE)
         note_error(r, role, o->error);
     if (probe)
@@ -239,7 +239,7 @@ static int try_target(struct lane *l, struct delivery *d, struct item *const *it
         item[i]->delivered = d->event[i].delivered;
         delivered += item[i]->delivered;
     }
-    tell_attempt(l, end, item, d->n, probe, delivered > 0, ret);
+    tell_attempt(l, end, item, d->n, probe, (size_t)delivered, ret);
     if (ret->result != TARGET_DONE)
         memcpy(end->error, ret->error, sizeof end->error);
     end->ended_ns = clock_unix_ns();

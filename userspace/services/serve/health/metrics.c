@@ -596,7 +596,8 @@ static void put_rules(struct writer *w, const sluice_v1_RulesStatus *r)
         "Times that events were removed or lost before a rule had read them, or that retention "
         "removed the events of its open dead letters.",
         r->counts.skips);
-    one(w, COUNTER, "rule_attempts_failed", "Attempts of rules that have failed.",
+    one(w, COUNTER, "rule_attempts_failed",
+        "Attempts of rules that have failed, or in which the target has refused events.",
         r->counts.failures);
     one_seconds(
         w, GAUGE, "rule_lag_seconds",
