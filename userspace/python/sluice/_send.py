@@ -178,7 +178,7 @@ class Tally:
             log.warning("%d rows were refused, such as row %d: %s", self.result.refused, row, message)
 
     @staticmethod
-    def checked(items: Sequence[Any], rules: Rules, check: bool) -> Iterable[Chunk]:
+    def judged(items: Sequence[Any], rules: Rules, check: bool) -> Iterable[Chunk]:
         """As checked_chunks(). With `check`, an invalid row also stops the call before any row is sent."""
         trial, valid = Tally(), []
 
@@ -392,7 +392,7 @@ class Sender(Tally, Pipeline):
         if is_event(data):
             self.deliver(chunks([piece_of(data, rules)], rules), connection)
         elif is_at_hand(items := items_of(data)):
-            deliver(self.checked(list(items), rules, check))
+            deliver(self.judged(list(items), rules, check))
         else:
             self.follow(items, Handover(rules, deliver))
 

@@ -265,9 +265,9 @@ class Call(Tally):
     async def check(self, items: list[Any], check: bool) -> None:
         """A short list of events needs no thread, so that the rows of concurrent calls keep their order."""
         if len(items) <= TURN_ROWS and all(map(is_event, items)):
-            self.checked(items, self.rules, check)
+            self.judged(items, self.rules, check)
         else:
-            await asyncio.to_thread(self.checked, items, self.rules, check)
+            await asyncio.to_thread(self.judged, items, self.rules, check)
         self.rules.rewind()
 
     async def settle(self, seconds: float | None) -> None:
