@@ -49,9 +49,9 @@ endif
 
 # --- where the libraries are ----------------------------------------------------------------------
 PKG_CONFIG ?= pkg-config
-LINKED := liburing libuv yaml-0.1 jansson libsodium openssl libxxhash libxdp libbpf zlib raft libzstd
+LINKED := liburing libuv yaml-0.1 jansson libsodium openssl libxxhash libxdp libbpf zlib raft libzstd expat libsystemd
 # These are loaded on demand (userspace/common/net/library.h), so the build needs only their headers.
-LOADED := libcurl libnats rdkafka
+LOADED := libcurl libnats rdkafka libarchive
 # Asks about each package alone, because pkg-config prints nothing at all if one of several is missing.
 pkg     = $(foreach p,$2,$(shell $(PKG_CONFIG) --silence-errors $1 $p))
 # nanopb has no file for pkg-config. Its headers have a folder of their own since version 0.4.9.

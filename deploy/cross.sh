@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 root=$PWD/build/sysroot-arm64
 packages=(liburing-dev libuv1-dev libraft-dev libssl-dev libsodium-dev libxxhash-dev libzstd-dev zlib1g-dev libnanopb-dev libyaml-dev
   libjansson-dev libcmocka-dev libcurl4-openssl-dev libnghttp2-dev libnats-dev librdkafka-dev libbpf-dev libxdp-dev linux-libc-dev
-  libwslay-dev)
+  libwslay-dev libexpat1-dev libarchive-dev libsystemd-dev)
 tools=(gcc-aarch64-linux-gnu qemu-user-static)
 
 say() { printf 'cross: %s\n' "$*" >&2; }

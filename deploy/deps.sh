@@ -41,6 +41,7 @@ add_set() {
       add gcc libc6-dev make pkgconf clang bpftool nanopb libnanopb-dev protobuf-compiler
       add liburing-dev libuv1-dev libraft-dev libssl-dev libsodium-dev libxxhash-dev libzstd-dev zlib1g-dev
       add libyaml-dev libjansson-dev libcurl4-openssl-dev libnghttp2-dev libllhttp-dev
+      add libexpat1-dev libarchive-dev libsystemd-dev
       add libnats-dev librdkafka-dev libwslay-dev libbpf-dev libxdp-dev tzdata
       add python3 python3-websockets iproute2 mount # the demo's checks, its made-up exchange, and its networks
       ;;
