@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/hex.h"
+#include "base/text.h"
 #include "cluster/wire/peer_frame.h"
 
 _Static_assert((int)MEMBER_VOTER == RAFT_VOTER && (int)MEMBER_STANDBY == RAFT_STANDBY,
@@ -104,15 +105,9 @@ const char *member_parse(const char *address, struct member *ret)
             return "the region is neither 1 nor 2, or no slash and directory follow it";
         m.region = (uint8_t)(at[1] - '0');
         at += 3;
-        if (strlen(at) != sizeof m.directory_id * 2)
+        if (text_hex(at, strlen(at), m.directory_id, sizeof m.directory_id) !=
+            sizeof m.directory_id)
             return "the directory is not 32 hex digits";
-        for (size_t i = 0; i < sizeof m.directory_id; i++) {
-            int high = hex_digit(at[2 * i]), low = hex_digit(at[2 * i + 1]);
-
-            if (high < 0 || low < 0)
-                return "the directory is not 32 hex digits";
-            m.directory_id[i] = (uint8_t)(high << 4 | low);
-        }
     }
     *ret = m;
     return NULL;

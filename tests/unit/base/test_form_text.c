@@ -9,6 +9,8 @@
 #include <cmocka.h>
 
 #include <jansson.h>
+#include <ctype.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -45,6 +47,28 @@ static void a_time_is_the_date_that_the_c_library_says(void **state)
         same_date(day * 86400 * NS_PER_S + sample_below(&random, 86400 * NS_PER_S));
     }
     same_date(UINT64_MAX);
+}
+
+static void base64_has_one_meaning_and_stays_in_its_room(void **state)
+{
+    uint8_t data[3];
+    char text[] = "#########";
+
+    assert_int_equal(text_base64("+_-/", 4, data, 3), 3);
+    assert_memory_equal(data, "\xfb\xff\xbf", 3);
+    assert_int_equal(text_base64("+_-/", 4, data, 2), -EMSGSIZE);
+    for (unsigned c = 0; c < 256; c++) {
+        const char digits[] = { 'A', 'A', (char)c, 'A' };
+        const bool is_digit = c != 0 && c < 128 && (isalnum((int)c) || strchr("+/-_", (int)c));
+
+        assert_int_equal(text_base64(digits, 4, data, 3), is_digit ? 3 : -EINVAL);
+        assert_int_equal(text_hex(digits, 4, data, 3), isxdigit((int)c) ? 2 : -EINVAL);
+    }
+    text_hex_put(text, data, 0);
+    text_hex_put(text, (const uint8_t *)"\xab\x01", 2);
+    assert_string_equal(text, "ab01#####");
+    text_base64_put(text, (const uint8_t *)"foob", 4);
+    assert_string_equal(text, "Zm9vYg==#");
 }
 
 static void bytes_are_read_back_from_base64_and_hexadecimal(void **state)
@@ -107,6 +131,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_time_is_the_date_that_the_c_library_says),
+        cmocka_unit_test(base64_has_one_meaning_and_stays_in_its_room),
         cmocka_unit_test(bytes_are_read_back_from_base64_and_hexadecimal),
         cmocka_unit_test(any_text_is_a_json_string_without_control_characters),
     };

@@ -4,6 +4,7 @@
 #include "base/text.h"
 
 #include <errno.h>
+#include <sodium/utils.h>
 #include <string.h>
 #include <time.h>
 
@@ -254,89 +255,66 @@ ssize_t text_hex(const char *text, size_t bytes, uint8_t *ret, size_t bytes_max)
         return -EINVAL;
     if (bytes / 2 > bytes_max)
         return -EMSGSIZE;
-    for (size_t i = 0; i < bytes; i += 2) {
-        int high = hex_digit(text[i]), low = hex_digit(text[i + 1]);
-
-        if (high < 0 || low < 0)
-            return -EINVAL;
-        ret[i / 2] = (uint8_t)(high << 4 | low);
-    }
-    return (ssize_t)(bytes / 2);
+    return sodium_hex2bin(ret, bytes_max, text, bytes, NULL, NULL, NULL) == 0 ? (ssize_t)(bytes / 2)
+                                                                              : -EINVAL;
 }
 
-static int base64_digit(char c)
-{
-    /* One more than the value, in both alphabets. Branches on random digits are mispredicted. */
-    // clang-format off
-    static const uint8_t value[256] = {
-        ['A'] = 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23,
-        24, 25, 26,
-        ['a'] = 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47,
-        48, 49, 50, 51, 52,
-        ['0'] = 53, 54, 55, 56, 57, 58, 59, 60, 61, 62,
-        ['+'] = 63, ['-'] = 63, ['/'] = 64, ['_'] = 64,
-    };
-    // clang-format on
-
-    return value[(uint8_t)c] - 1;
-}
+/* libsodium reads one alphabet, and its version 1.0.18 takes any byte above 127 for a slash. */
+static char base64_plain(char c) { return c == '-' ? '+' : c == '_' ? '/' : c & 0x80 ? '?' : c; }
 
 ssize_t text_base64(const char *text, size_t bytes, uint8_t *ret, size_t bytes_max)
 {
-    uint32_t bits = 0;
-    unsigned have = 0;
-    size_t n = 0;
+    size_t all = 0;
 
     if (bytes % 4 == 0)
         for (unsigned padding = 0; padding < 2 && bytes && text[bytes - 1] == '='; padding++)
             bytes--;
     if (bytes % 4 == 1)
         return -EINVAL;
-    for (size_t i = 0; i < bytes; i++) {
-        int digit = base64_digit(text[i]);
+    for (size_t n, made; bytes > 0; text += n, bytes -= n, all += made) {
+        char piece[256];
+        const char *end;
 
-        if (digit < 0)
-            return -EINVAL;
-        bits = bits << 6 | (uint32_t)digit;
-        have += 6;
-        if (have < 8)
-            continue;
-        have -= 8;
-        if (n == bytes_max)
-            return -EMSGSIZE;
-        ret[n++] = (uint8_t)(bits >> have);
+        n = bytes < sizeof piece ? bytes : sizeof piece;
+        for (size_t i = 0; i < n; i++)
+            piece[i] = base64_plain(text[i]);
+        errno = 0;
+        const int rc = sodium_base642bin(ret + all, bytes_max - all, piece, n, NULL, &made, &end,
+                                         sodium_base64_VARIANT_ORIGINAL_NO_PADDING);
+
+        if (rc < 0 || end != piece + n)
+            return errno == ERANGE ? -EMSGSIZE : -EINVAL;
     }
-    /* Bits left over are nought, or two texts would be the same bytes. */
-    return bits & ((1u << have) - 1) ? -EINVAL : (ssize_t)n;
+    return (ssize_t)all;
 }
 
+/* libsodium ends its text with a NUL, for which ret has no room. So this function and the next one
+ * write their last digits separately, over that NUL. */
 size_t text_hex_put(char *ret, const uint8_t *data, size_t bytes)
 {
-    static const char digit[] = "0123456789abcdef";
+    char last[3];
 
-    for (size_t i = 0; i < bytes; i++) {
-        ret[2 * i] = digit[data[i] >> 4];
-        ret[2 * i + 1] = digit[data[i] & 15];
+    if (bytes > 0) {
+        hex_put(ret, data, bytes - 1);
+        memcpy(ret + 2 * bytes - 2, hex_put(last, data + bytes - 1, 1), 2);
     }
     return 2 * bytes;
 }
 
 size_t text_base64_put(char *ret, const uint8_t *data, size_t bytes)
 {
-    static const char digit[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    size_t at = 0;
+    const size_t length = text_base64_bytes(bytes);
+    char last[5];
 
-    for (size_t i = 0; i < bytes; i += 3) {
-        size_t n = bytes - i < 3 ? bytes - i : 3;
-        uint32_t bits = (uint32_t)data[i] << 16 | (n > 1 ? (uint32_t)data[i + 1] << 8 : 0) |
-                        (n > 2 ? data[i + 2] : 0);
+    if (bytes > 0) {
+        const size_t before = (bytes - 1) / 3 * 3;
 
-        ret[at++] = digit[bits >> 18];
-        ret[at++] = digit[bits >> 12 & 63];
-        ret[at++] = n > 1 ? digit[bits >> 6 & 63] : '=';
-        ret[at++] = n > 2 ? digit[bits & 63] : '=';
+        sodium_bin2base64(ret, length, data, before, sodium_base64_VARIANT_ORIGINAL);
+        sodium_bin2base64(last, sizeof last, data + before, bytes - before,
+                          sodium_base64_VARIANT_ORIGINAL);
+        memcpy(ret + length - 4, last, 4);
     }
-    return at;
+    return length;
 }
 
 void text_hex_print(FILE *out, const uint8_t *data, size_t bytes)

@@ -11,7 +11,7 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/file.h"
-#include "base/hex.h"
+#include "base/text.h"
 #include "base/program.h"
 #include "base/report.h"
 #include "base/text_fault.h"
@@ -76,11 +76,10 @@ static const char *add_line(struct keys *k, const char *line)
     if (!keyring_is_id(line, id_bytes))
         return "does not begin with an id of at most 31 letters, digits and ._-";
     memcpy(key->id, line, id_bytes);
-    for (unsigned i = 0; i < KEYRING_KEY_BYTES; i++, hex += 2) {
-        if (hex_digit(hex[0]) < 0 || hex_digit(hex[1]) < 0)
-            return "does not have 64 hex digits after the id";
-        key->secret[i] = (uint8_t)(hex_digit(hex[0]) << 4 | hex_digit(hex[1]));
-    }
+    if (text_hex(hex, strnlen(hex, 2 * KEYRING_KEY_BYTES), key->secret, KEYRING_KEY_BYTES) !=
+        KEYRING_KEY_BYTES)
+        return "does not have 64 hex digits after the id";
+    hex += 2 * KEYRING_KEY_BYTES;
     if (hex[strspn(hex, SPACE)] != '\0')
         return "has more than 64 hex digits after the id";
     return keys_find(&earlier, key->id) != NULL ? "repeats the id of an earlier line" : NULL;

@@ -13,6 +13,7 @@
 
 #include "base/file.h"
 #include "base/hex.h"
+#include "base/text.h"
 #include "cli/common/cli.h"
 
 #define VERSION  1
@@ -22,16 +23,7 @@ static bool read_hex(const json_t *o, const char *key, uint8_t *ret, size_t byte
 {
     const char *text = json_string_value(json_object_get(o, key));
 
-    if (text == NULL || strlen(text) != 2 * bytes)
-        return false;
-    for (size_t i = 0; i < bytes; i++) {
-        int high = hex_digit(text[2 * i]), low = hex_digit(text[2 * i + 1]);
-
-        if (high < 0 || low < 0)
-            return false;
-        ret[i] = (uint8_t)(high << 4 | low);
-    }
-    return true;
+    return text != NULL && text_hex(text, strlen(text), ret, bytes) == (ssize_t)bytes;
 }
 
 static bool read_number(const json_t *o, const char *key, uint64_t *ret)
