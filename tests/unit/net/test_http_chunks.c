@@ -39,7 +39,7 @@ static enum chunks_read read_all(const char *text, size_t piece, char *to, size_
 
 static void a_body_is_read_in_pieces_of_any_size(void **state)
 {
-    static const char text[] = "3\r\nabc\r\n0A;x=y\r\n0123456789\r\n1 \r\n\r\r\n"
+    static const char text[] = "3\r\nabc\r\n0A;x=y\r\n0123456789\r\n1\r\n\r\r\n"
                                "0\r\nTrailer: x\r\n\r\nGET";
     char to[64];
     size_t left;
@@ -55,32 +55,37 @@ static void a_body_is_read_in_pieces_of_any_size(void **state)
 static void wrong_chunks_are_refused(void **state)
 {
     static const char *const wrong[] = {
-        "\r\n",           "g\r\n",         "-1\r\n",     "0x1\r\n",    " 1\r\n",        "1\n",
-        "1\r\r\n",        "1\r\nab\r\n",   "1\r\na\n",   "1;a\nb\r\n", ";a\r\n",        "123456789",
-        "1\r\na\r\n\r\n", "0\r\nA: b\n\n", "1;\x01\r\n", "1\r\na\rb",  "000000000\r\n", "0\r\n\rx",
+        "\r\n",           "g\r\n",         "-1\r\n",
+        "0x1\r\n",        " 1\r\n",        "1\n",
+        "1\r\r\n",        "1\r\nab\r\n",   "1\r\na\n",
+        "1;a\nb\r\n",     ";a\r\n",        "12345678901234567",
+        "1\r\na\r\n\r\n", "0\r\nA: b\n\n", "1;\x01\r\n",
+        "1\r\na\rb",      "0\r\n\n",       "0\r\nA: b\r\n\n",
+        "0\r\n\rx",
     };
     char to[64];
     size_t left;
 
     (void)state;
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        if (read_all(wrong[i], 64, to, &left) != CHUNKS_WRONG)
+        if (read_all(wrong[i], 64, to, &left) != CHUNKS_WRONG ||
+            read_all(wrong[i], 1, to, &left) != CHUNKS_WRONG)
             fail_msg("taken: %s", wrong[i]);
     }
 }
 
 static void endless_extensions_and_trailers_are_refused(void **state)
 {
-    static const char *const begin[] = { "1;", "0\r\n" };
+    static const char *const begin[] = { "1;", "0\r\n", "" };
     static char text[2 * CHUNKS_OVERHEAD_BYTES_MAX];
     char to[64];
     size_t left;
 
     (void)state;
-    for (unsigned i = 0; i < 2; i++) {
+    for (unsigned i = 0; i < 3; i++) {
         size_t n = strlen(begin[i]);
 
-        memset(text, 'a', sizeof text - 1);
+        memset(text, '0', sizeof text - 1);
         memcpy(text, begin[i], n);
         assert_int_equal(read_all(text, 1000, to, &left), CHUNKS_WRONG);
         text[CHUNKS_OVERHEAD_BYTES_MAX] = '\0';

@@ -1,106 +1,96 @@
 /*
- * http_chunks.c - see http_chunks.h.
- *
- *     chunk     = 1*8HEXDIG [ BWS ";" extension ] CRLF data CRLF
- *     last      = 1*8"0" [ extension ] CRLF *( trailer CRLF ) CRLF
+ * http_chunks.c - see http_chunks.h. llhttp reads the chunks, and pauses after each size and after
+ * each chunk, so one call of it finds at most one piece of data.
  */
 #include "net/http/http_chunks.h"
 
 #include <assert.h>
-#include <stdbool.h>
+#include <string.h>
 
-#include "base/hex.h"
+#define FRAME_BYTES 12u /* of a chunk without extensions: up to eight digits, and CRLF twice */
 
-enum state {
-    SIZE,         /* digits */
-    EXTENSION,    /* up to the end of the line */
-    SIZE_LF,      /* behind a chunk's size and CR */
-    DATA,         /* `left` bytes */
-    DATA_CR,      /* behind the data */
-    DATA_LF,      /* the same */
-    TRAILER,      /* at the start of a line behind the last chunk */
-    TRAILER_LINE, /* inside of one */
-    TRAILER_LF,   /* behind its CR */
-    END_LF,       /* behind the CR of the empty line */
-    END,
+/* What one call of llhttp has found. */
+struct step {
+    struct http_chunks *c;
+    const char *piece;
+    size_t piece_bytes;
+    bool is_chunk_complete;
 };
 
-#define DIGITS_MAX 8u
-
-static bool is_text(uint8_t c) { return c == '\t' || (c >= ' ' && c != 0x7f); }
-
-static bool is_overhead(struct http_chunks *c, uint8_t byte)
+static int on_size(llhttp_t *parser)
 {
-    return is_text(byte) && c->overhead++ < CHUNKS_OVERHEAD_BYTES_MAX;
+    const struct step *s = parser->data;
+
+    s->c->is_last = parser->content_length == 0;
+    return HPE_PAUSED;
 }
 
-static int size_step(struct http_chunks *c, uint8_t byte)
+static int on_data(llhttp_t *parser, const char *at, size_t bytes)
 {
-    int digit = hex_digit((char)byte);
+    struct step *s = parser->data;
 
-    if (digit >= 0) {
-        c->left = c->left << 4 | (uint32_t)digit;
-        return c->digits++ < DIGITS_MAX ? SIZE : -1;
-    }
-    if (c->digits == 0)
-        return -1;
-    if (byte == '\r')
-        return SIZE_LF;
-    return (byte == ';' || byte == ' ' || byte == '\t') && is_overhead(c, byte) ? EXTENSION : -1;
+    assert(s->piece_bytes == 0);
+    s->piece = at;
+    s->piece_bytes = bytes;
+    return HPE_OK;
 }
 
-/* Takes one byte outside of the data. Returns the next state; -1: the byte is wrong. */
-static int step(struct http_chunks *c, uint8_t byte)
+static int on_chunk_complete(llhttp_t *parser)
 {
-    switch ((enum state)c->state) {
-    case SIZE:
-        return size_step(c, byte);
-    case EXTENSION:
-        return byte == '\r' ? SIZE_LF : is_overhead(c, byte) ? EXTENSION : -1;
-    case SIZE_LF:
-        c->digits = 0;
-        return byte != '\n' ? -1 : c->left > 0 ? DATA : TRAILER;
-    case DATA_CR:
-        return byte == '\r' ? DATA_LF : -1;
-    case DATA_LF:
-        return byte == '\n' ? SIZE : -1;
-    case TRAILER:
-        return byte == '\r' ? END_LF : is_overhead(c, byte) ? TRAILER_LINE : -1;
-    case TRAILER_LINE:
-        return byte == '\r' ? TRAILER_LF : is_overhead(c, byte) ? TRAILER_LINE : -1;
-    case TRAILER_LF:
-        return byte == '\n' ? TRAILER : -1;
-    case END_LF:
-        return byte == '\n' ? END : -1;
-    case DATA:
-    case END:
-        break;
-    }
-    assert(!"a state with a byte of its own");
-    return -1;
+    struct step *s = parser->data;
+
+    s->is_chunk_complete = true;
+    return HPE_PAUSED;
+}
+
+/* llhttp reads a body only after a head, and the caller has read the real one. */
+static void begin(struct http_chunks *c)
+{
+    static const char head[] = "PUT / HTTP/1.1\r\nTransfer-Encoding:chunked\r\n\r\n";
+    static const llhttp_settings_t settings = { .on_chunk_header = on_size,
+                                                .on_body = on_data,
+                                                .on_chunk_complete = on_chunk_complete };
+
+    llhttp_init(&c->parser, HTTP_REQUEST, &settings);
+    const llhttp_errno_t e = llhttp_execute(&c->parser, head, strlen(head));
+
+    assert(e == HPE_OK);
+    c->is_begun = true;
 }
 
 enum chunks_read http_chunks_read(struct http_chunks *c, const uint8_t **data, size_t *bytes,
                                   const uint8_t **ret, size_t *ret_bytes)
 {
-    while (*bytes > 0 && c->state != END) {
-        int next;
+    if (!c->is_begun)
+        begin(c);
+    while (*bytes > 0 && !c->is_done && !c->is_wrong) {
+        const char *at = (const char *)*data;
+        struct step s = { .c = c };
 
-        if (c->state == DATA) {
-            *ret = *data;
-            *ret_bytes = *bytes < c->left ? *bytes : c->left;
-            *data += *ret_bytes;
-            *bytes -= *ret_bytes;
-            c->left -= (uint32_t)*ret_bytes;
-            c->state = c->left > 0 ? DATA : DATA_CR;
+        c->parser.data = &s;
+        const llhttp_errno_t e = llhttp_execute(&c->parser, at, *bytes);
+        const size_t used =
+            e == HPE_PAUSED ? (size_t)(llhttp_get_error_pos(&c->parser) - at) : *bytes;
+
+        c->parser.data = NULL;
+        llhttp_resume(&c->parser);
+        *data += used;
+        *bytes -= used;
+        c->overhead += used - s.piece_bytes;
+        c->is_wrong = (e != HPE_OK && e != HPE_PAUSED) || c->overhead > CHUNKS_OVERHEAD_BYTES_MAX;
+        if (s.is_chunk_complete) {
+            c->overhead -= c->overhead < FRAME_BYTES ? c->overhead : FRAME_BYTES;
+            c->is_done = c->is_last;
+            /* llhttp 8 lets an LF alone end the body, which a proxy may read in another way. */
+            c->is_wrong |= (used > 1 ? at[used - 2] : c->last_byte) != '\r';
+        }
+        assert(used > 0);
+        c->last_byte = at[used - 1];
+        if (s.piece_bytes > 0) {
+            *ret = (const uint8_t *)s.piece;
+            *ret_bytes = s.piece_bytes;
             return CHUNKS_DATA;
         }
-        next = step(c, **data);
-        if (next < 0)
-            return CHUNKS_WRONG;
-        c->state = (uint8_t)next;
-        (*data)++;
-        (*bytes)--;
     }
-    return c->state == END ? CHUNKS_DONE : CHUNKS_MORE;
+    return c->is_wrong ? CHUNKS_WRONG : c->is_done ? CHUNKS_DONE : CHUNKS_MORE;
 }

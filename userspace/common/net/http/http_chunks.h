@@ -3,12 +3,14 @@
  *
  * Thread:  any; the struct is the caller's.
  * Memory:  none; data is given in pieces of the caller's buffer.
- * Limits:  a chunk of 2^32 - 1 bytes; CHUNKS_OVERHEAD_BYTES_MAX for extensions and trailers, which
- *          are skipped. The caller limits the sum of the data.
+ * Limits:  CHUNKS_OVERHEAD_BYTES_MAX for extensions and trailers, which are skipped. The caller
+ *          limits the sum of the data.
  */
 #ifndef SLUICE_NET_HTTP_HTTP_CHUNKS_H
 #define SLUICE_NET_HTTP_HTTP_CHUNKS_H
 
+#include <llhttp.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -21,11 +23,12 @@ enum chunks_read {
     CHUNKS_WRONG, /* these are no chunks: the connection cannot continue */
 };
 
+/* A new body's is zeroed. */
 struct http_chunks {
-    uint32_t left;     /* of the current chunk */
-    uint16_t overhead; /* bytes of extensions and trailers so far */
-    uint8_t state;     /* 0: a new body */
-    uint8_t digits;
+    llhttp_t parser;
+    size_t overhead; /* bytes that were no data, less an allowance for each chunk */
+    char last_byte;  /* that was read */
+    bool is_begun, is_last, is_done, is_wrong;
 };
 
 /* Reads from *data, and moves it forward. With CHUNKS_DATA, the piece is in *ret and *ret_bytes.
