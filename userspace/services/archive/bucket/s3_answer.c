@@ -1,136 +1,151 @@
 /*
- * s3_answer.c - as much of XML as the answers of S3 need: elements, the five named entities, and
- * references to ASCII characters. Attributes are skipped. A DTD and CDATA are refused.
+ * s3_answer.c - expat reads an answer into a tree of elements. Attributes are skipped, and a DTD is
+ * refused.
  */
 #include "archive/bucket/s3_answer.h"
 
 #include <errno.h>
+#include <expat.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/output/buffer.h"
 #include "base/text.h"
 
-struct span {
-    const char *at, *end;
-};
-
 struct element {
-    struct span name, content, whole;
+    struct element *parent, *first, *last, *next; /* first and last are children */
+    size_t begin, end;                            /* in the answer, with the tags */
+    struct buffer text;
+    char name[];
 };
 
-enum tag { TAG_OPEN, TAG_CLOSE, TAG_EMPTY, TAG_NONE, TAG_BROKEN };
+struct reading {
+    XML_Parser parser;
+    struct element *root, *open;
+    bool is_stopped; /* expat may still call a handler then */
+};
 
-static size_t length(struct span s) { return (size_t)(s.end - s.at); }
-
-static bool begins(struct span s, const char *text)
+static void stop(struct reading *r)
 {
-    return length(s) >= strlen(text) && memcmp(s.at, text, strlen(text)) == 0;
+    r->is_stopped = true;
+    XML_StopParser(r->parser, XML_FALSE);
+}
+
+static void on_start(void *arg, const char *name, const char **attributes)
+{
+    struct reading *r = arg;
+    struct element *e = r->is_stopped ? NULL : calloc(1, sizeof *e + strlen(name) + 1);
+
+    if (e == NULL) {
+        stop(r);
+        return;
+    }
+    strcpy(e->name, name);
+    e->begin = (size_t)XML_GetCurrentByteIndex(r->parser);
+    e->parent = r->open;
+    if (r->open == NULL) {
+        r->root = e;
+    } else {
+        *(r->open->last != NULL ? &r->open->last->next : &r->open->first) = e;
+        r->open->last = e;
+    }
+    r->open = e;
+}
+
+static void on_end(void *arg, const char *name)
+{
+    struct reading *r = arg;
+
+    if (r->is_stopped)
+        return;
+    r->open->end =
+        (size_t)(XML_GetCurrentByteIndex(r->parser) + XML_GetCurrentByteCount(r->parser));
+    r->open = r->open->parent;
+}
+
+static void on_text(void *arg, const char *text, int bytes)
+{
+    struct reading *r = arg;
+
+    if (r->is_stopped)
+        return;
+    buffer_put(&r->open->text, text, (size_t)bytes);
+    if (r->open->text.failed)
+        stop(r);
+}
+
+static void on_doctype(void *arg, const char *name, const char *system_id, const char *public_id,
+                       int has_subset)
+{
+    stop(arg);
+}
+
+/* Without recursion, because an answer may be nested to any depth. */
+static void tree_free(struct element *e)
+{
+    while (e != NULL) {
+        struct element *then = e->first ?: e->next ?: e->parent;
+
+        if (e->first != NULL) {
+            e->first = NULL;
+        } else {
+            buffer_fini(&e->text);
+            free(e);
+        }
+        e = then;
+    }
 }
 
 static bool is_named(const struct element *e, const char *name)
 {
-    return length(e->name) == strlen(name) && begins(e->name, name);
+    return strcmp(e->name, name) == 0;
 }
 
-/* Moves past the next tag, and past the text, comments and declarations before it. */
-static enum tag tag_next(struct span *rest, const char **ret_begin, struct span *ret_name)
+/* Returns the root, for tree_free(). NULL: the answer is malformed, or has another root. */
+static struct element *tree_read(const char *text, size_t bytes, const char *name)
 {
-    for (;;) {
-        const char *open = memchr(rest->at, '<', length(*rest)), *close;
-        const struct span tag = { open, rest->end };
-        const char *ending = open != NULL && begins(tag, "<!--") ? "-->" : ">";
+    struct reading r = { .parser = bytes <= INT_MAX ? XML_ParserCreate("UTF-8") : NULL };
 
-        if (open == NULL)
-            return TAG_NONE;
-        close = memmem(open, length(tag), ending, strlen(ending));
-        if (close == NULL)
-            return TAG_BROKEN;
-        rest->at = close + strlen(ending);
-        if (begins(tag, "<?") || begins(tag, "<!--"))
-            continue;
-        *ret_begin = open;
-        ret_name->at = ret_name->end = open + 1 + (open[1] == '/');
-        while (ret_name->end < close && strchr(" \t\r\n/", *ret_name->end) == NULL)
-            ret_name->end++;
-        if (open[1] == '!' || length(*ret_name) == 0)
-            return TAG_BROKEN;
-        return open[1] == '/' ? TAG_CLOSE : close[-1] == '/' ? TAG_EMPTY : TAG_OPEN;
+    if (r.parser == NULL)
+        return NULL;
+    XML_SetUserData(r.parser, &r);
+    XML_SetElementHandler(r.parser, on_start, on_end);
+    XML_SetCharacterDataHandler(r.parser, on_text);
+    XML_SetStartDoctypeDeclHandler(r.parser, on_doctype);
+    if (XML_Parse(r.parser, text, (int)bytes, XML_TRUE) != XML_STATUS_OK ||
+        !is_named(r.root, name)) {
+        tree_free(r.root);
+        r.root = NULL;
     }
+    XML_ParserFree(r.parser);
+    return r.root;
 }
 
-/* Returns 1 and the next element, 0 at the end, or -EBADMSG. */
-static int element_next(struct span *rest, struct element *ret)
+static const struct element *first_child(const struct element *parent)
 {
-    enum tag tag = tag_next(rest, &ret->whole.at, &ret->name);
-    struct span name = ret->name;
-
-    if (tag != TAG_OPEN && tag != TAG_EMPTY)
-        return tag == TAG_NONE ? 0 : -EBADMSG;
-    ret->content.at = ret->content.end = rest->at;
-    for (size_t depth = tag == TAG_OPEN; depth > 0;) {
-        tag = tag_next(rest, &ret->content.end, &name);
-        if (tag == TAG_NONE || tag == TAG_BROKEN)
-            return -EBADMSG;
-        depth = tag == TAG_CLOSE ? depth - 1 : depth + (tag == TAG_OPEN);
-    }
-    ret->whole.end = rest->at;
-    return length(name) == length(ret->name) && memcmp(name.at, ret->name.at, length(name)) == 0
-               ? 1
-               : -EBADMSG;
+    return parent != NULL ? parent->first : NULL;
 }
 
-static bool root_find(const char *text, size_t bytes, const char *name, struct span *ret)
+/* The first child with this name, or NULL. The parent may be NULL. */
+static const struct element *child_find(const struct element *parent, const char *name)
 {
-    struct span rest = { text, text + bytes };
-    struct element e = { 0 };
+    const struct element *e = first_child(parent);
 
-    if (element_next(&rest, &e) != 1 || !is_named(&e, name))
-        return false;
-    *ret = e.content;
-    return true;
-}
-
-/* Returns the character of the entity at s->at, or 0. */
-static char entity_next(struct span *s)
-{
-    static const char *const names[] = { "&amp;", "&lt;", "&gt;", "&quot;", "&apos;" };
-    const char *end = memchr(s->at, ';', length(*s));
-    char *digits_end;
-    unsigned long code;
-
-    for (size_t i = 0; i < 5; i++) {
-        if (begins(*s, names[i])) {
-            s->at += strlen(names[i]);
-            return "&<>\"'"[i];
-        }
-    }
-    if (end == NULL || !begins(*s, "&#"))
-        return '\0';
-    code = s->at[2] == 'x' ? strtoul(s->at + 3, &digits_end, 16) /* the semicolon ends it */
-                           : strtoul(s->at + 2, &digits_end, 10);
-    s->at = end + 1;
-    return digits_end == end && code < 128 ? (char)code : '\0';
+    while (e != NULL && !is_named(e, name))
+        e = e->next;
+    return e;
 }
 
 /* The text of a child; "" if there is none. Returns false, and its beginning, if it is too long or
- * malformed. */
-static bool child_text(struct span parent, const char *name, char *ret, size_t room)
+ * has elements. */
+static bool child_text(const struct element *parent, const char *name, char *ret, size_t room)
 {
-    struct element e = { 0 };
-    size_t n = 0;
-    int found;
+    const struct element *e = child_find(parent, name);
+    const size_t bytes = e != NULL ? e->text.bytes : 0;
 
-    ret[0] = '\0';
-    while ((found = element_next(&parent, &e)) == 1 && !is_named(&e, name)) {
-    }
-    for (struct span s = e.content; found == 1 && s.at < s.end; ret[n] = '\0') {
-        const char c = *s.at == '&' ? entity_next(&s) : *s.at == '<' ? '\0' : *s.at++;
-
-        if (c == '\0' || n + 1 == room)
-            return false;
-        ret[n++] = c;
-    }
-    return found >= 0;
+    snprintf(ret, room, "%.*s", (int)bytes, bytes > 0 ? e->text.at : "");
+    return bytes < room && first_child(e) == NULL;
 }
 
 static void make_printable(char *text)
@@ -141,13 +156,14 @@ static void make_printable(char *text)
 
 int s3_error_read(const char *text, size_t bytes, struct s3_error *ret)
 {
-    struct span root;
+    struct element *root = tree_read(text, bytes, "Error");
 
     *ret = (struct s3_error){ 0 };
-    if (!root_find(text, bytes, "Error", &root))
+    if (root == NULL)
         return -EBADMSG;
     (void)child_text(root, "Code", ret->code, sizeof ret->code);
     (void)child_text(root, "Message", ret->message, sizeof ret->message);
+    tree_free(root);
     make_printable(ret->code);
     make_printable(ret->message);
     if (ret->message[0] != '\0' && ret->message[strlen(ret->message) - 1] == '.')
@@ -172,13 +188,13 @@ static int object_read(const struct element *e, const char *prefix, const char *
     char key[S3_KEY_BYTES], version[BUCKET_VERSION_BYTES], size[24];
     const char *name = key + strlen(prefix);
 
-    if (!child_text(e->content, "Key", key, sizeof key) ||
-        strncmp(key, prefix, strlen(prefix)) != 0 || strncmp(name, folder, strlen(folder)) != 0 ||
+    if (!child_text(e, "Key", key, sizeof key) || strncmp(key, prefix, strlen(prefix)) != 0 ||
+        strncmp(name, folder, strlen(folder)) != 0 ||
         strcmp(key, page->last_key) < (int)is_named(e, "Contents") ||
-        !child_text(e->content, "VersionId", version, sizeof version) ||
+        !child_text(e, "VersionId", version, sizeof version) ||
         s3_version_read(version, o.version) < 0 ||
-        !child_text(e->content, "StorageClass", o.storage_class, sizeof o.storage_class) ||
-        !child_text(e->content, "Size", size, sizeof size) ||
+        !child_text(e, "StorageClass", o.storage_class, sizeof o.storage_class) ||
+        !child_text(e, "Size", size, sizeof size) ||
         (!o.is_delete_marker && text_uint64(size, strlen(size), &o.bytes) < 0))
         return -EBADMSG;
     strcpy(page->last_key, key);
@@ -189,16 +205,13 @@ static int object_read(const struct element *e, const char *prefix, const char *
     return each(arg, &o);
 }
 
-int s3_page_read(const char *text, size_t bytes, const char *prefix, const char *folder,
-                 bool versions, struct s3_page *page, bucket_list_fn each, void *arg)
+static int page_read(const struct element *root, const char *prefix, const char *folder,
+                     bool versions, struct s3_page *page, bucket_list_fn each, void *arg)
 {
     char truncated[8], token[sizeof page->token], version[sizeof page->version];
-    struct element child = { 0 };
-    struct span root;
-    int e;
+    int e = 0;
 
     if (strlen(prefix) >= S3_KEY_BYTES ||
-        !root_find(text, bytes, versions ? "ListVersionsResult" : "ListBucketResult", &root) ||
         !child_text(root, "IsTruncated", truncated, sizeof truncated) ||
         !child_text(root, versions ? "NextKeyMarker" : "NextContinuationToken", token,
                     sizeof token) ||
@@ -212,53 +225,61 @@ int s3_page_read(const char *text, size_t bytes, const char *prefix, const char 
         return -EBADMSG;
     strcpy(page->token, token);
     strcpy(page->version, version);
-    while ((e = element_next(&root, &child)) == 1) {
-        if ((is_named(&child, versions ? "Version" : "Contents") ||
-             (versions && is_named(&child, "DeleteMarker"))) &&
-            (e = object_read(&child, prefix, folder, page, each, arg)) != 0)
-            break;
+    for (const struct element *child = root->first; child != NULL && e == 0; child = child->next) {
+        if (is_named(child, versions ? "Version" : "Contents") ||
+            (versions && is_named(child, "DeleteMarker")))
+            e = object_read(child, prefix, folder, page, each, arg);
     }
     return e;
 }
 
-int s3_rules_copy(const char *text, size_t bytes, const char *id, FILE *to)
+int s3_page_read(const char *text, size_t bytes, const char *prefix, const char *folder,
+                 bool versions, struct s3_page *page, bucket_list_fn each, void *arg)
 {
-    struct element rule = { 0 };
-    char its_id[256];
-    struct span root;
-    int e;
+    struct element *root =
+        tree_read(text, bytes, versions ? "ListVersionsResult" : "ListBucketResult");
+    const int e =
+        root != NULL ? page_read(root, prefix, folder, versions, page, each, arg) : -EBADMSG;
 
-    if (!root_find(text, bytes, "LifecycleConfiguration", &root))
-        return -EBADMSG;
-    while ((e = element_next(&root, &rule)) == 1) {
-        if (is_named(&rule, "Rule") &&
-            (!child_text(rule.content, "ID", its_id, sizeof its_id) || strcmp(its_id, id) != 0))
-            fwrite(rule.whole.at, 1, length(rule.whole), to);
-    }
+    tree_free(root);
     return e;
 }
 
-static bool child_is(struct span parent, const char *name, const char *wanted)
+static bool child_is(const struct element *parent, const char *name, const char *wanted)
 {
     char text[256];
 
     return child_text(parent, name, text, sizeof text) && strcmp(text, wanted) == 0;
 }
 
-static bool has_transitions(struct span rule, const struct config_storage_class *const class[2])
+int s3_rules_copy(const char *text, size_t bytes, const char *id, FILE *to)
+{
+    struct element *root = tree_read(text, bytes, "LifecycleConfiguration");
+
+    if (root == NULL)
+        return -EBADMSG;
+    for (const struct element *rule = root->first; rule != NULL; rule = rule->next) {
+        if (is_named(rule, "Rule") && !child_is(rule, "ID", id))
+            fwrite(text + rule->begin, 1, rule->end - rule->begin, to);
+    }
+    tree_free(root);
+    return 0;
+}
+
+static bool has_transitions(const struct element *rule,
+                            const struct config_storage_class *const class[2])
 {
     bool lacks[2] = { class[0] -> days > 0, class[1] -> days > 0 };
-    struct element e = { 0 };
 
-    while (element_next(&rule, &e) == 1) {
-        bool is_wanted = !is_named(&e, "Transition");
+    for (const struct element *e = rule->first; e != NULL; e = e->next) {
+        bool is_wanted = !is_named(e, "Transition");
 
         for (size_t i = 0; !is_wanted && i < 2; i++) {
             char days[16];
 
             snprintf(days, sizeof days, "%u", class[i] -> days);
-            is_wanted = lacks[i] && child_is(e.content, "Days", days) &&
-                        child_is(e.content, "StorageClass", class[i] -> name);
+            is_wanted = lacks[i] && child_is(e, "Days", days) &&
+                        child_is(e, "StorageClass", class[i] -> name);
             lacks[i] &= !is_wanted;
         }
         if (!is_wanted)
@@ -270,55 +291,41 @@ static bool has_transitions(struct span rule, const struct config_storage_class 
 bool s3_rules_have(const char *text, size_t bytes, const char *id,
                    const struct config_storage_class *const class[2])
 {
-    struct element rule = { 0 };
-    struct span root;
+    struct element *root = tree_read(text, bytes, "LifecycleConfiguration");
+    const struct element *rule = first_child(root);
 
-    if (!root_find(text, bytes, "LifecycleConfiguration", &root))
-        return false;
-    while (element_next(&root, &rule) == 1) {
-        if (is_named(&rule, "Rule") && child_is(rule.content, "ID", id))
-            return child_is(rule.content, "Status", "Enabled") &&
-                   has_transitions(rule.content, class);
-    }
-    return false;
-}
+    while (rule != NULL && !(is_named(rule, "Rule") && child_is(rule, "ID", id)))
+        rule = rule->next;
+    const bool has =
+        rule != NULL && child_is(rule, "Status", "Enabled") && has_transitions(rule, class);
 
-/* Narrows an element's content to that of its first child with this name. */
-static bool child_find(struct span *parent, const char *name)
-{
-    struct element e = { 0 };
-    int found;
-
-    while ((found = element_next(parent, &e)) == 1 && !is_named(&e, name)) {
-    }
-    *parent = e.content;
-    return found == 1;
+    tree_free(root);
+    return has;
 }
 
 bool s3_rules_are_old(const char *text, size_t bytes)
 {
-    struct element rule = { 0 };
-    struct span root;
+    struct element *root = tree_read(text, bytes, "LifecycleConfiguration");
+    bool is_old = false;
 
-    if (!root_find(text, bytes, "LifecycleConfiguration", &root))
-        return false;
-    while (element_next(&root, &rule) == 1) {
-        if (is_named(&rule, "Rule") && child_find(&rule.content, "Prefix"))
-            return true;
-    }
-    return false;
+    for (const struct element *rule = first_child(root); rule != NULL; rule = rule->next)
+        is_old |= is_named(rule, "Rule") && child_find(rule, "Prefix") != NULL;
+    tree_free(root);
+    return is_old;
 }
 
 int s3_encryption_read(const char *text, size_t bytes, struct s3_encryption *ret)
 {
-    struct s3_encryption found;
-    struct span at;
+    struct element *root = tree_read(text, bytes, "ServerSideEncryptionConfiguration");
+    const struct element *by_default =
+        child_find(child_find(root, "Rule"), "ApplyServerSideEncryptionByDefault");
+    struct s3_encryption found = { .names_key = !child_is(by_default, "KMSMasterKeyID", "") };
+    const bool is_found = by_default != NULL && child_text(by_default, "SSEAlgorithm",
+                                                           found.algorithm, sizeof found.algorithm);
 
-    if (!root_find(text, bytes, "ServerSideEncryptionConfiguration", &at) ||
-        !child_find(&at, "Rule") || !child_find(&at, "ApplyServerSideEncryptionByDefault") ||
-        !child_text(at, "SSEAlgorithm", found.algorithm, sizeof found.algorithm))
+    tree_free(root);
+    if (!is_found)
         return -EBADMSG;
-    found.names_key = !child_is(at, "KMSMasterKeyID", "");
     *ret = found;
     return 0;
 }

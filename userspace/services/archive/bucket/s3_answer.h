@@ -2,7 +2,7 @@
  * s3_answer.h - reads the XML in the answers of a store like S3: errors, lists, lifecycle rules
  * and the default encryption.
  *
- * Thread:  any; nothing is allocated.
+ * Thread:  any; nothing stays allocated.
  * Errors:  -EBADMSG for a document that is cut, malformed, or of another kind.
  */
 #ifndef SLUICE_ARCHIVE_BUCKET_S3_ANSWER_H
