@@ -6,20 +6,17 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <sys/un.h>
+#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 #include "base/report.h"
 #include "base/text.h"
 
-#define BARRIER_MS_MAX 5000
+#define BARRIER_US_MAX 5000000
 #define CLOSE_MS_MAX   50   /* after the barrier; it delays every restart */
-#define FIRST_FD       3    /* of those that are passed */
 #define NAME_BYTES     256u /* systemd's limit */
 #define MESSAGE_BYTES  (NAME_BYTES + 32u)
 #define PROBE_NAME     "probe"
@@ -42,40 +39,9 @@ bool supervisor_is_there(void) { return socket_name()[0] != '\0'; }
 /* Sends one message, with the descriptor `passed` unless that is -1. */
 static int notify(const char *text, int passed)
 {
-    const size_t name_bytes = strlen(socket_name());
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof passed)] = { 0 };
-    char copy[MESSAGE_BYTES];
-    struct sockaddr_un to = { .sun_family = AF_UNIX };
-    struct iovec body = { copy, (size_t)snprintf(copy, sizeof copy, "%s", text) };
-    struct msghdr m = {
-        .msg_name = &to,
-        .msg_namelen = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + name_bytes),
-        .msg_iov = &body,
-        .msg_iovlen = 1,
-    };
-    int fd, e;
+    const int rc = sd_pid_notify_with_fds(0, false, text, &passed, passed >= 0);
 
-    if (name_bytes > sizeof to.sun_path)
-        return -ENAMETOOLONG;
-    memcpy(to.sun_path, socket_name(), name_bytes);
-    if (to.sun_path[0] == '@') /* an abstract socket */
-        to.sun_path[0] = '\0';
-    if (passed >= 0) {
-        const struct cmsghdr head = { .cmsg_len = CMSG_LEN(sizeof passed),
-                                      .cmsg_level = SOL_SOCKET,
-                                      .cmsg_type = SCM_RIGHTS };
-
-        memcpy(control, &head, sizeof head);
-        memcpy(control + CMSG_LEN(0), &passed, sizeof passed);
-        m.msg_control = control;
-        m.msg_controllen = sizeof control;
-    }
-    fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (fd < 0)
-        return -errno;
-    e = sendmsg(fd, &m, MSG_NOSIGNAL) < 0 ? -errno : 0;
-    close(fd);
-    return e;
+    return rc < 0 ? rc : 0;
 }
 
 void supervisor_tell(const char *state)
@@ -103,27 +69,6 @@ void supervisor_remove(const char *name)
     supervisor_tell(text);
 }
 
-/* Sends the writing end of a new pipe with a message. Returns the reading end, or a negative
- * errno. */
-static int send_pipe(const char *text)
-{
-    int end[2], e = pipe2(end, O_CLOEXEC);
-
-    if (e < 0)
-        return -errno;
-    e = notify(text, end[1]);
-    close(end[1]);
-    if (e < 0)
-        close(end[0]);
-    return e ?: end[0];
-}
-
-/* Does the supervisor close its end of the pipe within this time? */
-static bool is_hung_up(int fd, int wait_ms)
-{
-    return poll(&(struct pollfd){ .fd = fd }, 1, wait_ms) == 1;
-}
-
 /* The protocol has no replies, and systemd closes the descriptors for which it has no room. So this
  * stores a pipe as a probe, waits at a barrier until systemd has handled all messages, and checks
  * that the probe is still open. A supervisor that is too busy to reach the barrier passes the
@@ -134,21 +79,20 @@ static bool is_hung_up(int fd, int wait_ms)
 int supervisor_confirm_store(uint32_t sent)
 {
     const uint64_t room = number_in("FDSTORE");
-    int probe, barrier, e;
+    int probe[2], e;
 
     if (room != 0 && room < sent)
         return -ENOSPC;
-    probe = send_pipe("FDSTORE=1\nFDNAME=" PROBE_NAME);
-    if (probe < 0)
-        return probe;
-    barrier = send_pipe("BARRIER=1");
-    if (barrier >= 0) {
-        (void)is_hung_up(barrier, BARRIER_MS_MAX);
-        close(barrier);
+    if (pipe2(probe, O_CLOEXEC) < 0)
+        return -errno;
+    e = notify("FDSTORE=1\nFDNAME=" PROBE_NAME, probe[1]);
+    close(probe[1]);
+    if (e == 0) {
+        (void)sd_notify_barrier(false, BARRIER_US_MAX);
+        e = poll(&(struct pollfd){ .fd = probe[0] }, 1, CLOSE_MS_MAX) == 1 ? -ENOSPC : 0;
+        supervisor_remove(PROBE_NAME);
     }
-    e = is_hung_up(probe, CLOSE_MS_MAX) ? -ENOSPC : 0;
-    supervisor_remove(PROBE_NAME);
-    close(probe);
+    close(probe[0]);
     return e;
 }
 
@@ -185,6 +129,8 @@ static bool started_this_process(void)
 
 bool supervisor_is_direct(void) { return is_direct; }
 
+/* sd_listen_fds_with_names() gives nothing behind a wrapper that has forked, or has closed a
+ * descriptor. Those descriptors have to leave the store, too, so this reads the variables. */
 void supervisor_take_all(bool (*is_known)(const char *name), void (*take)(const char *name, int fd))
 {
     const bool is_receiver = number_in("LISTEN_PID") == (uint64_t)getpid();
@@ -193,7 +139,7 @@ void supervisor_take_all(bool (*is_known)(const char *name), void (*take)(const 
 
     is_direct = supervisor_is_there() && started_this_process();
     for (uint64_t i = 0; i < n; i++) {
-        const int fd = FIRST_FD + (int)i, bytes = (int)strcspn(names, ":");
+        const int fd = SD_LISTEN_FDS_START + (int)i, bytes = (int)strcspn(names, ":");
         const bool is_open = fcntl(fd, F_GETFD) >= 0;
         char name[NAME_BYTES];
 
