@@ -15,7 +15,7 @@
 #include "cli/common/cli.h"
 #include "cli/common/reach.h"
 #include "cli/common/subcommand.h"
-#include "cli/debug/archive.h"
+#include "cli/debug/tarball.h"
 #include "base/program.h"
 #include "cli/debug/redact.h"
 #include "cli/print/columns.h"
@@ -58,7 +58,7 @@ static const struct command_line command = {
 struct bundle {
     const struct cli_options *o;
     const char *messages;
-    struct archive *archive;
+    struct tarball archive;
     struct redact redact;
     json_t *config;       /* NULL: not known */
     json_t *parts;        /* for the output */
@@ -75,7 +75,7 @@ static void add(struct bundle *b, const char *name, const char *text, size_t byt
 
     snprintf(path, sizeof path, FOLDER "%s", name);
     if (b->result == 0)
-        b->result = archive_add(b->archive, path, text, bytes);
+        b->result = tarball_add(&b->archive, path, text, bytes);
     json_array_append_new(b->parts,
                           json_pack("{s:s, s:I}", "name", name, "bytes", (json_int_t)bytes));
 }
@@ -345,16 +345,17 @@ static int tell(const struct bundle *b, const char *path)
 static int write_bundle(const struct cli_options *o, const char *messages, const char *path)
 {
     struct bundle b = { .o = o, .messages = messages, .parts = json_array() };
-    int rc = CLI_OK, e = archive_create(&b.archive, path);
+    char error[320];
+    int rc = CLI_OK, e = tarball_create(&b.archive, path, error, sizeof error);
 
     if (e < 0) {
         json_decref(b.parts);
-        return cli_error(CLI_REFUSED, "%s: %s", path, strerror(-e));
+        return cli_error(CLI_REFUSED, "%s: %s", path, error);
     }
     add_parts(&b);
     if (b.errors.bytes > 0)
         add(&b, "errors.txt", b.errors.at, b.errors.bytes);
-    e = archive_close(b.archive);
+    e = tarball_close(&b.archive);
     if (b.errors.failed || b.result < 0 || e < 0) {
         rc = cli_error(CLI_REFUSED, "%s: %s", path,
                        b.errors.failed ? "no memory" : strerror(b.result < 0 ? -b.result : -e));
