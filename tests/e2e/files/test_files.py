@@ -468,7 +468,26 @@ def test_a_zip_archive_is_read_to_its_end():
 
 def test_a_wrong_checksum_is_reported():
     data = zipped({"a": HEADER + rows("SUM", 3)}, zipfile.ZIP_STORED).replace(b"11.25", b"91.25")
-    expect("is damaged (zip: wrong checksum)" in failure(write("damaged", data)))
+    expect("is damaged (zip: ZIP bad CRC" in failure(write("damaged", data)))
+
+
+@pytest.mark.parametrize("method", [zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED])
+@pytest.mark.parametrize("streamed", [False, True])
+def test_a_zip_member_with_a_damaged_header_is_not_left_out(method, streamed):
+    data = zipped({name: HEADER + rows(name, 2) for name in "ABC"}, method, streamed)
+    for header in list(re.finditer(b"PK\3\4", data))[1:]:
+        damaged = data[:header.start()] + b"XX" + data[header.start() + 2:]
+        expect("is damaged (zip: " in failure(write("headless", damaged)))
+        if streamed:  # without the flag for its later sizes, it seems to be empty
+            damaged = data[:header.start() + 6] + b"\0" + data[header.start() + 7:]
+            expect("is damaged (zip: " in send(write("sizeless", damaged), code=4)[1])
+
+
+def test_a_zip_member_keeps_its_name_and_an_unknown_method_is_named():
+    data = zipped({"Z\u00fcrich.csv": HEADER + rows("NAME", 2)})
+    expect("named/Z\u00fcrich.csv: CSV" in send(write("named", data), "--source", "named")[1])
+    expect("unpack it with 7z" in send(write("deflate64", data[:8] + b"\x09" + data[9:]), code=4)[1])
+    expect("is encrypted" in send(write("encrypted", data[:6] + b"\x01" + data[7:]), code=4)[1])
 
 
 def test_a_bomb_and_a_line_of_100_mb_end_the_run():

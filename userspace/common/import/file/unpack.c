@@ -1,10 +1,13 @@
 /*
- * unpack.c - reads gzip (RFC 1952) and zstd (RFC 8878) with their libraries, and the local headers
- * of zip (PKWARE's APPNOTE, 4.3) itself.
+ * unpack.c - reads gzip (RFC 1952) with zlib, zstd (RFC 8878) with libzstd, and zip with
+ * libarchive. That is loaded on demand because it starts slowly, and ignores the checksums of gzip.
  */
 #include "import/file/unpack.h"
 
+#include <archive.h>
+#include <archive_entry.h>
 #include <errno.h>
+#include <locale.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,19 +20,29 @@
 #include "base/utf8.h"
 #include "import/file/dbn.h"
 #include "import/file/foreign.h"
+#include "net/library.h"
 
 #define RAW_BYTES 131072u /* holds the name and the extra field of a zip's header */
 #define PAUSE_MS  200     /* a pipe that is silent for so long has paused */
 
-#define ZIP_HEADER       0x04034b50u
-#define ZIP_HEADER_BYTES 30u
-#define ZIP_DESCRIPTOR   0x08074b50u
-#define ZIP_DIRECTORY    0x02014b50u
-#define ZIP_END_64       0x06064b50u
-#define ZIP_LOCATOR_64   0x07064b50u
-#define ZIP_END          0x06054b50u
+#define ZIP_HEADER     0x04034b50u
+#define ZIP_DIRECTORY  0x02014b50u
+#define ZIP_END_64     0x06064b50u
+#define ZIP_LOCATOR_64 0x07064b50u
+#define ZIP_END        0x06054b50u
 
 #define fail(u, ...) text_fail((u)->error, sizeof((u)->error), -EILSEQ, __VA_ARGS__)
+
+/* clang-format off */
+#define FUNCTIONS(F) \
+    F(archive_read_new) F(archive_read_support_format_zip_streamable) F(archive_read_open) \
+    F(archive_read_next_header) F(archive_read_data_block) F(archive_read_free) \
+    F(archive_filter_bytes) F(archive_errno) F(archive_error_string) F(archive_entry_pathname) \
+    F(archive_entry_filetype) F(archive_entry_is_encrypted)
+static struct { FUNCTIONS(LIBRARY_POINTER) } lib;
+/* clang-format on */
+static struct library library = { "libarchive.so.13", "libarchive13", FUNCTIONS(LIBRARY_NAME),
+                                  .functions = &lib };
 
 const char *unpack_kind_name(enum unpack_kind kind)
 {
@@ -209,7 +222,6 @@ static ssize_t inflate_step(struct unpack *u, void *to, size_t bytes)
     u->z.next_out = to;
     u->z.avail_out = (uInt)bytes;
     rc = inflate(&u->z, Z_NO_FLUSH);
-    u->zip.packed_seen += raw_left(u) - u->z.avail_in;
     u->raw_at = u->raw_end - u->z.avail_in;
     u->in_frame = rc != Z_STREAM_END;
     bytes -= u->z.avail_out;
@@ -248,65 +260,65 @@ static ssize_t zstd_step(struct unpack *u, void *to, size_t bytes)
     return out.pos > 0 || !u->in_frame ? (ssize_t)out.pos : raw_demand(u, 1);
 }
 
-/* A writer that could not seek has put the checksum and the sizes after the data. */
-static int zip_member_end(struct unpack *u)
+/* Moves raw_at to the first byte that libarchive has not consumed. What it has only looked at stays
+ * in raw, because the directory is read from there. */
+static void zip_follow(struct unpack *u)
 {
-    const unsigned width =
-        u->zip.is_64 || u->zip.bytes_seen >= UINT32_MAX || u->zip.packed_seen >= UINT32_MAX ? 8 : 4;
+    const uint64_t at = u->zip.begin + (uint64_t)lib.archive_filter_bytes(u->zip.reader, -1);
 
-    if (u->zip.has_descriptor) {
-        if (raw_demand(u, 8 + 2 * width) < 0)
-            return -EILSEQ;
-        u->raw_at += little(u->raw + u->raw_at, 4) == ZIP_DESCRIPTOR ? 4 : 0;
-        u->zip.crc = (uint32_t)little(u->raw + u->raw_at, 4);
-        u->zip.bytes = little(u->raw + u->raw_at + 4 + width, width);
-        u->raw_at += 4 + 2 * width;
-    }
-    u->ended = true;
-    return u->zip.crc == u->zip.crc_seen && u->zip.bytes == u->zip.bytes_seen
-               ? 0
-               : damaged(u, "wrong checksum");
+    u->raw_at = u->raw_end - (size_t)(u->packed_bytes - at);
 }
 
-/* Stored data of unknown length ends before a descriptor that has its length. Returns how many of
- * the bytes at hand are certainly data. */
-static ssize_t stored_left(struct unpack *u)
+/* The file never ends for libarchive, which stops before the directory. */
+static la_ssize_t on_zip_read(struct archive *reader, void *arg, const void **ret)
 {
-    const uint8_t *at, *mark;
+    struct unpack *u = arg;
 
-    if (!u->zip.has_descriptor)
-        return u->zip.bytes == u->zip.bytes_seen ? 0
-               : raw_demand(u, 1) < 0            ? -EILSEQ
-               : u->zip.bytes - u->zip.bytes_seen < raw_left(u)
-                   ? (ssize_t)(u->zip.bytes - u->zip.bytes_seen)
-                   : (ssize_t)raw_left(u);
-    if (raw_demand(u, 12) < 0)
+    if (u->zip.given > u->zip.begin)
+        zip_follow(u);
+    const size_t held = raw_left(u) - (size_t)(u->packed_bytes - u->zip.given);
+
+    if (raw_demand(u, held + 1) < 0)
+        return ARCHIVE_FATAL;
+    *ret = u->raw + u->raw_at + held;
+    u->zip.given = u->packed_bytes;
+    return (la_ssize_t)(raw_left(u) - held);
+}
+
+static int zip_failure(struct unpack *u, int rc)
+{
+    const char *why = lib.archive_error_string(u->zip.reader) ?: "it cannot be unpacked";
+
+    if (u->error[0] != '\0') /* on_zip_read() has said why */
         return -EILSEQ;
-    at = u->raw + u->raw_at;
-    if (little(at, 4) == ZIP_DESCRIPTOR && little(at + 8, 4) == (uint32_t)u->zip.bytes_seen)
-        return 0;
-    mark = memmem(at + 1, raw_left(u) - 1, "PK\7\10", 4);
-    return mark != NULL ? mark - at : (ssize_t)raw_left(u) - 3;
+    if (rc == ARCHIVE_FAILED && lib.archive_errno(u->zip.reader) == EILSEQ)
+        return fail(u, "cannot be unpacked (%s); unpack it with 7z", why);
+    return damaged(u, why);
 }
 
 static ssize_t zip_step(struct unpack *u, void *to, size_t bytes)
 {
-    ssize_t n;
+    if (u->zip.block_bytes == 0) {
+        la_int64_t offset;
+        const int rc =
+            lib.archive_read_data_block(u->zip.reader, &u->zip.block, &u->zip.block_bytes, &offset);
 
-    if (!u->in_frame)
-        return zip_member_end(u);
-    if (u->zip.is_stored) {
-        n = stored_left(u);
-        u->in_frame = n != 0;
-        n = n > 0 ? raw_copy(u, to, bytes < (size_t)n ? bytes : (size_t)n) : n;
-    } else {
-        n = inflate_step(u, to, bytes);
+        /* libarchive 3.6 misreads the sizes that Java and Go write after such a member. */
+        if (rc == ARCHIVE_WARN && (uint64_t)offset + u->zip.block_bytes >= UINT32_MAX)
+            return fail(u, "has 4 GiB or more, and libarchive cannot confirm that it is whole; "
+                           "unpack it with unzip, and send its files");
+        if (rc != ARCHIVE_OK && rc != ARCHIVE_EOF)
+            return zip_failure(u, rc);
+        zip_follow(u);
+        u->zip.members += u->zip.block_bytes > 0 && offset == 0;
+        u->ended = rc == ARCHIVE_EOF;
+        return 0;
     }
-    if (n > 0) {
-        u->zip.crc_seen = (uint32_t)crc32(u->zip.crc_seen, to, (uInt)n);
-        u->zip.bytes_seen += (size_t)n;
-    }
-    return n;
+    bytes = bytes < u->zip.block_bytes ? bytes : u->zip.block_bytes;
+    memcpy(to, u->zip.block, bytes);
+    u->zip.block = (const uint8_t *)u->zip.block + bytes;
+    u->zip.block_bytes -= bytes;
+    return (ssize_t)bytes;
 }
 
 static ssize_t contents_read(struct unpack *u, void *to, size_t bytes)
@@ -332,18 +344,6 @@ static ssize_t contents_read(struct unpack *u, void *to, size_t bytes)
 
 /* --- members -------------------------------------------------------------------------------- */
 
-static void zip_extra_read(struct unpack *u, const uint8_t *at, const uint8_t *end)
-{
-    for (size_t bytes; end - at >= 4; at += 4 + bytes) {
-        bytes = little(at + 2, 2);
-        if (bytes > (size_t)(end - at - 4))
-            return;
-        u->zip.is_64 |= little(at, 2) == 1;
-        if (little(at, 2) == 1 && bytes >= 8 && u->zip.bytes == UINT32_MAX)
-            u->zip.bytes = little(at + 4, 8);
-    }
-}
-
 static int raw_skip(struct unpack *u, uint64_t bytes)
 {
     while (bytes > raw_left(u)) {
@@ -356,10 +356,12 @@ static int raw_skip(struct unpack *u, uint64_t bytes)
     return 0;
 }
 
-/* Passes over the directory up to its end record, which shows that the archive is whole. Returns 1
- * if another archive follows, 0 if none does, or an error. */
+/* Passes over the directory (PKWARE's APPNOTE, 4.3) up to its end record. libarchive does not read
+ * it from a stream, and skips a member whose header is damaged, so only this shows that the archive
+ * is whole. Returns 1 if another archive follows, 0 if none does, or an error. */
 static int zip_directory_skip(struct unpack *u)
 {
+    uint64_t listed = 0; /* members with contents */
     int rc;
 
     for (uint64_t mark = 0; mark != ZIP_END;) {
@@ -378,9 +380,12 @@ static int zip_directory_skip(struct unpack *u)
 
         if (bytes == 0)
             return damaged(u, "its directory is broken");
+        listed += mark == ZIP_DIRECTORY && little(h + 16, 4) != 0; /* the CRC of nothing is 0 */
         if (raw_skip(u, bytes) < 0)
             return -EILSEQ;
     }
+    if (listed > u->zip.members)
+        return damaged(u, "a member of its directory is missing");
     while ((rc = raw_need(u, 1)) > 0 && u->raw[u->raw_at] == 0)
         u->raw_at++;
     if (rc > 0)
@@ -390,56 +395,72 @@ static int zip_directory_skip(struct unpack *u)
                                                           : change_check(u, unpack_seen(u));
 }
 
+static int zip_open(struct unpack *u)
+{
+    char why[sizeof u->error - 32];
+
+    if (library_load(&library, why, sizeof why) < 0)
+        return fail(u, "is a zip archive, but %s", why);
+    u->zip.reader = lib.archive_read_new();
+    if (u->zip.reader == NULL)
+        return fail(u, "cannot be read: %s", strerror(ENOMEM));
+    u->zip.begin = u->zip.given = u->packed_bytes - raw_left(u);
+    u->zip.members = 0;
+    const int rc = lib.archive_read_support_format_zip_streamable(u->zip.reader)
+                       ?: lib.archive_read_open(u->zip.reader, u, NULL, on_zip_read, NULL);
+
+    return rc == ARCHIVE_OK ? 0 : zip_failure(u, rc);
+}
+
+static void zip_close(struct unpack *u)
+{
+    if (u->zip.reader != NULL)
+        lib.archive_read_free(u->zip.reader);
+    u->zip.reader = NULL;
+}
+
+/* Returns 1, 0 at the directory, or an error. libarchive converts names to the thread's locale, and
+ * only warns of a name that it cannot convert. */
+static int zip_entry_read(struct unpack *u)
+{
+    const locale_t utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", NULL), before = uselocale(utf8);
+    struct archive_entry *entry;
+    const int rc = lib.archive_read_next_header(u->zip.reader, &entry);
+    const bool is_entry = rc == ARCHIVE_OK || rc == ARCHIVE_WARN;
+    const char *name = is_entry ? lib.archive_entry_pathname(entry) ?: "?" : "";
+    const size_t bytes = strlen(name);
+
+    uselocale(before);
+    if (utf8 != NULL)
+        freelocale(utf8);
+    if (!is_entry && rc != ARCHIVE_EOF)
+        return zip_failure(u, rc);
+    zip_follow(u);
+    if (!is_entry)
+        return 0;
+    /* The end of a long name tells more than its folders. */
+    strcpy(u->member, name + (bytes < sizeof u->member ? 0 : bytes - (sizeof u->member - 1)));
+    utf8_make_plain(u->member);
+    if (lib.archive_entry_is_encrypted(entry))
+        return fail(u, "is encrypted; unpack it with unzip and its password");
+    u->zip.members += lib.archive_entry_filetype(entry) == AE_IFLNK; /* its contents are read */
+    u->ended = false;
+    return 1;
+}
+
 static int zip_header_read(struct unpack *u)
 {
-    const uint8_t *h;
-    size_t name_bytes, extra_bytes;
-    unsigned flags, method;
-
     u->member[0] = '\0';
-    if (raw_demand(u, 4) < 0)
-        return -EILSEQ;
-    for (h = u->raw + u->raw_at; little(h, 4) == ZIP_DIRECTORY || little(h, 4) == ZIP_END;
-         h = u->raw + u->raw_at) {
-        const int rc = zip_directory_skip(u);
+    for (;;) {
+        int rc = (u->zip.reader == NULL ? zip_open(u) : 0) ?: zip_entry_read(u);
 
+        if (rc != 0)
+            return rc;
+        zip_close(u);
+        rc = zip_directory_skip(u);
         if (rc <= 0)
             return rc;
     }
-    if (little(h, 4) != ZIP_HEADER)
-        return damaged(u, "a member has no header");
-    if (raw_demand(u, ZIP_HEADER_BYTES) < 0)
-        return -EILSEQ;
-    h = u->raw + u->raw_at;
-    flags = (unsigned)little(h + 6, 2);
-    method = (unsigned)little(h + 8, 2);
-    name_bytes = little(h + 26, 2);
-    extra_bytes = little(h + 28, 2);
-    memset(&u->zip, 0, sizeof u->zip);
-    u->zip.is_stored = method == 0;
-    u->zip.has_descriptor = (flags & 8) != 0;
-    u->zip.crc = (uint32_t)little(h + 14, 4);
-    u->zip.bytes = little(h + 22, 4);
-    u->raw_at += ZIP_HEADER_BYTES;
-    if (raw_demand(u, name_bytes + extra_bytes) < 0)
-        return -EILSEQ;
-    h = u->raw + u->raw_at;
-    u->raw_at += name_bytes + extra_bytes;
-    zip_extra_read(u, h + name_bytes, h + name_bytes + extra_bytes);
-    if (name_bytes >= sizeof u->member) { /* its end tells more than its folders */
-        h += name_bytes - (sizeof u->member - 1);
-        name_bytes = sizeof u->member - 1;
-    }
-    *(char *)mempcpy(u->member, h, name_bytes) = '\0';
-    utf8_make_plain(u->member);
-    if ((flags & 1) != 0)
-        return fail(u, "is encrypted; unpack it with unzip and its password");
-    if (method != 0 && method != Z_DEFLATED)
-        return fail(u, "is packed by method %u of zip, not by deflate; unpack it with 7z", method);
-    u->in_frame = true;
-    u->ended = false;
-    inflateReset(&u->z);
-    return 1;
 }
 
 static bool is_hidden(const char *member)
@@ -480,7 +501,8 @@ static bool is_ready_within(const struct unpack *u, int ms)
 {
     struct pollfd p = { .fd = u->fd, .events = POLLIN };
 
-    return u->is_file || u->ended || raw_left(u) > 0 || poll(&p, 1, ms) != 0;
+    return u->is_file || u->ended || raw_left(u) > 0 || u->zip.block_bytes > 0 ||
+           poll(&p, 1, ms) != 0;
 }
 
 /* A line of JSON, or the line after a header. */
@@ -592,8 +614,7 @@ int unpack_init(struct unpack *u, int fd, const struct unpack_seen *earlier, boo
     u->kind = kind_of(u->raw, u->raw_end);
     if (u->kind == UNPACK_ZSTD
             ? (u->zstd = ZSTD_createDStream()) == NULL
-            : u->kind != UNPACK_PLAIN &&
-                  inflateInit2(&u->z, u->kind == UNPACK_ZIP ? -MAX_WBITS : 16 + MAX_WBITS) != Z_OK)
+            : u->kind == UNPACK_GZIP && inflateInit2(&u->z, 16 + MAX_WBITS) != Z_OK)
         return fail(u, "cannot be read: %s", strerror(ENOMEM));
     return 0;
 }
@@ -601,6 +622,7 @@ int unpack_init(struct unpack *u, int fd, const struct unpack_seen *earlier, boo
 void unpack_fini(struct unpack *u)
 {
     inflateEnd(&u->z);
+    zip_close(u);
     ZSTD_freeDStream(u->zstd);
     dbn_close(u->dbn);
     u->dbn = NULL;

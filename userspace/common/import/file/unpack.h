@@ -58,9 +58,11 @@ struct unpack {
     ZSTD_DStream *zstd;
     struct dbn *dbn; /* the member is DBN, and is given as CSV */
     struct {
-        bool is_stored, has_descriptor, is_64;
-        uint32_t crc, crc_seen;
-        uint64_t bytes, bytes_seen, packed_seen;
+        struct archive *reader; /* NULL between two archives */
+        uint64_t begin, given; /* places in the file: the reader's first byte, and after its last */
+        uint64_t members;      /* with contents, that the reader has found */
+        const void *block;     /* the reader's contents that are not passed on yet */
+        size_t block_bytes;
     } zip;
 };
 
