@@ -72,6 +72,7 @@ for tool in bash ip bpftool setpriv; do
   program "$file" "/bin/$tool"
 done
 ln -s bash "$tree/bin/sh"
+install -D {,"$tree"}/usr/share/zoneinfo/America/New_York
 for file in sluiced sluice "${unit[@]/#/unit/test_xdp_}"; do program "$bin/$file" "/sluice/$bin/$file"; done
 cp "$bin/tests/kernel/neighbour.bpf.o" "$tree/sluice/$bin/tests/kernel/"
 "${CC:-cc}" -o "$tree/sluice/$bin/tests/kernel/fd_keeper" "$bin/tests/kernel/fd_keeper.o"

@@ -8,6 +8,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,8 +21,7 @@
 #include "proto/event.pb.h"
 #include "tests/lib/skip.h"
 
-#define NS      1000000000ull
-#define ZONE_NY "/usr/share/zoneinfo/America/New_York"
+#define NS 1000000000ull
 
 static struct calendar_set set;
 static const struct calendar *us;
@@ -312,17 +312,19 @@ static void compare_with_libc(const struct calendar *c, const char *name, int64_
     tzset();
 }
 
-static void the_built_in_new_york_agrees_with_the_tz_database(void **state)
+static void new_york_comes_from_the_tz_database(void **state)
 {
-    if (access(ZONE_NY, R_OK) != 0)
-        SKIP("no %s on this machine", ZONE_NY);
-    struct calendar built_in = { 0 };
+    struct calendar c = { 0 };
+    struct calendar_set none;
 
+    assert_int_equal(calendar_add_zone(&c, "America/New_York", error), 0);
+    compare_with_libc(&c, "America/New_York", (int64_t)580 * 365 * 86400);
+    zone_close(c.zone);
     setenv("TZDIR", "/nonexistent", 1);
-    assert_int_equal(calendar_add_zone(&built_in, "America/New_York", error), 0);
+    assert_int_equal(calendar_set_init(&none), -EINVAL);
+    assert_int_equal(calendar_set_init_cme(&none), -EINVAL);
+    calendar_set_fini(&none);
     unsetenv("TZDIR");
-    compare_with_libc(&built_in, "America/New_York", (int64_t)580 * 365 * 86400);
-    zone_close(built_in.zone);
 }
 
 static void posix_zones_agree_with_the_c_library(void **state)
@@ -680,7 +682,7 @@ int main(void)
         TEST(the_cursor_agrees_with_a_fresh_answer),
         TEST(the_ends_of_time_are_answered),
         TEST(daylight_saving_time_begins_and_ends_as_announced),
-        TEST(the_built_in_new_york_agrees_with_the_tz_database),
+        TEST(new_york_comes_from_the_tz_database),
         TEST(posix_zones_agree_with_the_c_library),
         TEST(a_zone_without_a_rule_follows_the_us_rule),
         TEST(malformed_zones_are_refused),

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/encoding.h"
@@ -31,6 +32,12 @@ static void a_configuration_in_utf16_is_read(void **state)
             utf16[at++] = (char)(big ? unit >> 8 : unit);
             utf16[at++] = (char)(big ? unit : unit >> 8);
         }
+        if (!mark) {
+            assert_int_equal(config_parse("f", utf16, at, &config, error), -EINVAL);
+            assert_non_null(strstr(error, "UTF-16 without a byte order mark"));
+            config_fini(&config);
+            continue;
+        }
         if (config_parse("f", utf16, at, &config, error) != 0)
             fail_msg("way %u: %s", way, error);
         assert_int_equal(config.node.id, 2);
@@ -46,6 +53,15 @@ static void a_configuration_that_is_no_text_is_named(void **state)
 {
     assert_int_equal(config_parse("f", "\x1f\x8b\x08\x01", 4, &config, error), -EINVAL);
     assert_string_equal(error, "f:1:1: the file is compressed by gzip; pipe it in from zcat");
+    config_fini(&config);
+}
+
+static void a_missing_tz_database_is_named(void **state)
+{
+    setenv("TZDIR", "/nonexistent", 1);
+    assert_int_equal(config_parse("f", "", 0, &config, error), -EINVAL);
+    unsetenv("TZDIR");
+    assert_non_null(strstr(error, "install the package tzdata"));
     config_fini(&config);
 }
 
@@ -85,6 +101,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_configuration_in_utf16_is_read),
         cmocka_unit_test(a_configuration_that_is_no_text_is_named),
+        cmocka_unit_test(a_missing_tz_database_is_named),
         cmocka_unit_test(what_is_not_seen_in_a_configuration_is_named),
         cmocka_unit_test(text_may_be_cut_anywhere),
     };

@@ -103,9 +103,14 @@ static void utf16_is_read_in_both_orders(void **state)
         'a', 'b', '\r', '\n', 0xe9, 0x20ac, 0xd83d, 0xde00, '\n', 'z'
     };
     uint8_t text[64];
+    struct line line;
 
-    for (unsigned way = 0; way < 4; way++) {
-        begin_bytes(text, utf16(text, units, 10, way & 1, way & 2));
+    for (unsigned big = 0; big < 2; big++) {
+        begin_bytes(text, utf16(text, units, 10, big, false));
+        assert_int_equal(lines_look(&lines, 0, &line), -EILSEQ);
+        assert_non_null(strstr(lines.refused, "UTF-16 without a byte order mark"));
+        end();
+        begin_bytes(text, utf16(text, units, 10, big, true));
         next("ab");
         next("\u00e9\u20ac\U0001f600");
         next("z");

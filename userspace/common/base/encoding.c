@@ -4,9 +4,9 @@
 #include "base/encoding.h"
 
 #include <assert.h>
+#include <errno.h>
+#include <iconv.h>
 #include <string.h>
-
-#include "base/utf8.h"
 
 static const struct {
     const char *first;
@@ -17,12 +17,7 @@ static const struct {
     { "\0\0\xfe\xff", 4, "is written in UTF-32; save it as UTF-8" },
     { "\x1f\x8b", 2, "is compressed by gzip; pipe it in from zcat" },
     { "\x28\xb5\x2f\xfd", 4, "is compressed by zstd; pipe it in from zstdcat" },
-    { "BZh", 3, "is compressed by bzip2; pipe it in from bzcat" },
-    { "\xfd"
-      "7zX",
-      4, "is compressed by xz; pipe it in from xzcat" },
     { "PK\3\4", 4, "is a zip archive or a spreadsheet; unpack it, or save it as CSV in UTF-8" },
-    { "PAR1", 4, "is a Parquet file; export it as CSV" },
 };
 
 const char *encoding_detect(const void *first, size_t bytes, enum encoding *ret,
@@ -41,50 +36,31 @@ const char *encoding_detect(const void *first, size_t bytes, enum encoding *ret,
         *ret = b[0] == 0xff ? ENCODING_UTF16_LE : ENCODING_UTF16_BE;
         *ret_mark_bytes = 2;
     } else if (bytes >= 4 && !b[0] != !b[1] && !b[0] == !b[2] && !b[1] == !b[3]) {
-        /* No mark, and every other byte is nought: two characters of ASCII. */
-        *ret = b[1] == 0 ? ENCODING_UTF16_LE : ENCODING_UTF16_BE;
+        return "seems to be UTF-16 without a byte order mark; save it with one, or as UTF-8";
     }
     return NULL;
-}
-
-static unsigned unit_at(enum encoding encoding, const uint8_t *at)
-{
-    assert(encoding != ENCODING_UTF8);
-    return encoding == ENCODING_UTF16_LE ? at[0] | (unsigned)at[1] << 8
-                                         : at[1] | (unsigned)at[0] << 8;
 }
 
 size_t encoding_from_utf16(enum encoding encoding, const void *text, size_t bytes, bool last,
                            char *ret, size_t *ret_used)
 {
-    const uint8_t *in = text;
-    char *at = ret;
-    size_t i = 0;
+    iconv_t cd = iconv_open("UTF-8", encoding == ENCODING_UTF16_LE ? "UTF-16LE" : "UTF-16BE");
+    char *in = (char *)(uintptr_t)text, *out = ret;
+    size_t left = bytes, room = 3 * (bytes + 1) / 2;
 
-    while (bytes - i >= 2) {
-        unsigned unit = unit_at(encoding, in + i), second;
+    assert(encoding != ENCODING_UTF8);
+    /* EINVAL: the text ends within a character. */
+    while (left > 0 && iconv(cd, &in, &left, &out, &room) == (size_t)-1 &&
+           (last || errno != EINVAL)) {
+        const size_t broken = left < 2 ? left : 2;
 
-        if (unit < 0xd800 || unit > 0xdfff) {
-            at = utf8_put(at, unit);
-            i += 2;
-            continue;
-        }
-        if (unit < 0xdc00 && bytes - i < 4 && !last)
-            break;
-        second = unit < 0xdc00 && bytes - i >= 4 ? unit_at(encoding, in + i + 2) : 0;
-        if (second >= 0xdc00 && second <= 0xdfff) {
-            at = utf8_put(at, 0x10000 + ((unit - 0xd800) << 10) + (second - 0xdc00));
-            i += 4;
-        } else {
-            *at++ = (char)0xff;
-            i += 2;
-        }
+        assert(errno != E2BIG && room > 0);
+        *out++ = (char)0xff;
+        room--;
+        in += broken;
+        left -= broken;
     }
-    if (last && i < bytes) {
-        *at++ = (char)0xff;
-        i = bytes;
-    }
-    assert(i <= bytes && (size_t)(at - ret) <= 3 * (bytes + 1) / 2);
-    *ret_used = i;
-    return (size_t)(at - ret);
+    iconv_close(cd);
+    *ret_used = bytes - left;
+    return (size_t)(out - ret);
 }

@@ -2,7 +2,7 @@
  * encoding.h - finds out how a text was written, and makes UTF-8 of it.
  *
  * Every reader of users' files begins here: events from JSON and CSV, and the configuration. UTF-8
- * and UTF-16 in both byte orders are read, with a byte order mark or without one. Input that is no
+ * is read with or without a byte order mark, and UTF-16 with one, by iconv(3). Input that is no
  * text, such as a compressed file, is refused by its name.
  *
  * Thread:  any; nothing is kept.

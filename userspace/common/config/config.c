@@ -553,10 +553,12 @@ int config_init_defaults(struct config *c)
     _Static_assert(CONFIG_BLOCK_ROOM_BYTES < 16 * KiB, "less than the smallest block");
     memset(c, 0, sizeof *c);
     c->calendars = malloc(sizeof *c->calendars);
-    if (c->calendars == NULL || calendar_set_init(c->calendars) != 0) {
+    const int e = c->calendars != NULL ? calendar_set_init(c->calendars) : -ENOMEM;
+
+    if (e < 0) {
         free(c->calendars);
         c->calendars = NULL;
-        return -ENOMEM;
+        return e;
     }
     for (uint32_t i = 0; i < config_keys_n; i++) {
         const char *text = config_keys[i].value_default;
@@ -587,7 +589,8 @@ int config_read(const char *file, const struct yaml_node *root, struct config *c
 
     error[0] = '\0';
     if (result != 0)
-        return text_fail(error, CONFIG_ERROR_BYTES, result, "%.200s: out of memory", file);
+        return text_fail(error, CONFIG_ERROR_BYTES, result, "%.200s: %s", file,
+                         result == -ENOMEM ? "out of memory" : CALENDAR_NO_ZONE);
     snprintf(c->file, sizeof c->file, "%s", file);
     if (root != NULL && !yaml_is_null(root)) {
         if (root->type != YAML_MAPPING)

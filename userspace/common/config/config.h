@@ -384,7 +384,7 @@ enum config_format {
     CONFIG_SAMPLE, /* a commented YAML file of every key, as in deploy/config/sluiced.yaml */
 };
 
-/* Every key at its default. Returns 0 or -ENOMEM. */
+/* Every key at its default. Returns 0 or an error of calendar_set_init(). */
 int config_init_defaults(struct config *c);
 
 /* Defaults, then the file. Returns 0; -EINVAL for what the file says, -EFBIG, -ENOMEM, or the

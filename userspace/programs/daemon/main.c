@@ -15,6 +15,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "base/calendar/calendar.h"
 #include "base/job/disturb.h"
 #include "base/options/command_line.h"
 #include "base/report.h"
@@ -102,7 +103,10 @@ static int load_config(const struct arguments *a, struct config *config)
         a->config_file ? config_load(a->config_file, config, error) : config_init_defaults(config);
 
     if (e < 0) {
-        fprintf(stderr, "sluiced: %s\n", a->config_file ? error : strerror(-e));
+        fprintf(stderr, "sluiced: %s\n",
+                a->config_file ? error
+                : e == -EINVAL ? CALENDAR_NO_ZONE
+                               : strerror(-e));
         return 2;
     }
     if (a->data_dir != NULL) {

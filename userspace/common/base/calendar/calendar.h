@@ -36,6 +36,7 @@
 
 #define CALENDAR_ERROR_BYTES ZONE_ERROR_BYTES
 #define CALENDAR_CME         "cme"
+#define CALENDAR_NO_ZONE     "a built-in calendar lacks its time zone: install the package tzdata"
 #define CALENDAR_SET_MAX     8u
 #define CALENDAR_NAME_BYTES  32u
 #define CALENDAR_TEXT_BYTES  64u
@@ -136,11 +137,11 @@ int32_t calendar_easter(int32_t year);
 /* --- building ----------------------------------------------------------------------------------
  */
 
-/* A set that holds us_equities. Returns 0 or -ENOMEM. */
+/* A set that holds us_equities. Returns 0, -ENOMEM, or -EINVAL for CALENDAR_NO_ZONE. */
 int calendar_set_init(struct calendar_set *set);
 void calendar_set_fini(struct calendar_set *set);
 
-/* Makes a set that holds only CALENDAR_CME. Returns 0 or -ENOMEM; calendar_set_fini() follows. */
+/* Makes a set that holds only CALENDAR_CME, with the same errors; calendar_set_fini() follows. */
 int calendar_set_init_cme(struct calendar_set *set);
 
 /* A new calendar, to be filled by the functions below and then sealed. NULL with a sentence: the

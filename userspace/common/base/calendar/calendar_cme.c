@@ -51,8 +51,6 @@ int calendar_set_init_cme(struct calendar_set *set)
     if (c == NULL)
         return -ENOMEM;
     e = calendar_add_zone(c, "America/Chicago", error);
-    if (e == -EINVAL) /* the machine has no tz database; this has been Chicago's rule since 2007 */
-        e = calendar_add_zone(c, "CST6CDT,M3.2.0,M11.1.0", error);
     bad |= calendar_add_hours(c, SESSION_REGULAR, "17:00", CLOSE, error);
     bad |= calendar_add_hours(c, SESSION_POST, CLOSE, "16:15", error); /* traded until 2015 */
     bad |= calendar_add_holiday(c, "01-01 monday", error);

@@ -17,7 +17,7 @@ int calendar_rule_parse(struct calendar_rule *ret, const char *text,
 /* Fills c->day from weekdays and rules. */
 void calendar_rule_days(struct calendar *c);
 
-/* us_equities into an empty calendar of the set. Returns 0 or -ENOMEM. */
+/* us_equities into an empty calendar of the set. Returns as calendar_set_init(). */
 int calendar_us_build(struct calendar_set *set);
 
 #endif

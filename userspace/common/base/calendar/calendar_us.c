@@ -63,10 +63,11 @@ int calendar_us_build(struct calendar_set *set)
 {
     char error[CALENDAR_ERROR_BYTES];
     struct calendar *c = calendar_set_add(set, "us_equities", error);
+    const int e = c != NULL ? calendar_add_zone(c, "America/New_York", error) : -ENOMEM;
     int bad = 0;
 
-    if (c == NULL || calendar_add_zone(c, "America/New_York", error) < 0)
-        return -ENOMEM;
+    if (e < 0)
+        return e;
     bad |= calendar_add_hours(c, SESSION_PRE, "04:00", "09:30", error);
     bad |= calendar_add_hours(c, SESSION_REGULAR, "09:30", "16:00", error);
     bad |= calendar_add_hours(c, SESSION_POST, "16:00", "20:00", error);

@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #include "base/file.h"
-#include "base/date.h"
 #include "base/time/zone_rule.h"
 
 #define DIGITS          "0123456789"
@@ -155,9 +154,9 @@ static bool is_name(const char *name)
     return isalpha((unsigned char)name[0]) && strlen(name) < 64;
 }
 
-static int by_rule(struct zone **ret, const struct zone_rule *rule, size_t changes_max)
+static int by_rule(struct zone **ret, const struct zone_rule *rule)
 {
-    struct zone *z = calloc(1, sizeof *z + changes_max * sizeof z->change[0]);
+    struct zone *z = calloc(1, sizeof *z);
 
     if (z == NULL)
         return -ENOMEM;
@@ -171,40 +170,7 @@ static int by_rule(struct zone **ret, const struct zone_rule *rule, size_t chang
 static int by_offset(struct zone **ret, int32_t offset_s)
 {
     assert(abs(offset_s) <= OFFSET_S_MAX);
-    return by_rule(ret, &(struct zone_rule){ .standard_s = offset_s }, 0);
-}
-
-/* The default zone has to work without the database. These are its rules since 1967; 1974 and 1975
- * were the oil crisis. */
-static int new_york(struct zone **ret)
-{
-    enum { YEAR_FIRST = 1967, YEAR_LAST = 2007 };
-    static const struct {
-        int32_t year_last;
-        const char *rule;
-    } eras[] = {
-        { 1973, "EST5EDT,M4.5.0,M10.5.0" }, { 1974, "EST5EDT,M1.1.0,M10.5.0" },
-        { 1975, "EST5EDT,M2.5.0,M10.5.0" }, { 1986, "EST5EDT,M4.5.0,M10.5.0" },
-        { 2006, "EST5EDT,M4.1.0,M10.5.0" }, { YEAR_LAST, "EST5EDT,M3.2.0,M11.1.0" },
-    };
-    struct zone *z;
-    int e = by_rule(&z, &(struct zone_rule){ .standard_s = -5 * 3600 },
-                    2 * (YEAR_LAST - YEAR_FIRST + 1));
-
-    if (e < 0)
-        return e;
-    for (int32_t year = YEAR_FIRST, era = 0; year <= YEAR_LAST; year++) {
-        era += year > eras[era].year_last;
-        e = zone_rule_parse(&z->rule, eras[era].rule);
-        assert(e == 0);
-        struct zone_span summer =
-            zone_rule_span(&z->rule, (int64_t)date_to_days(year, 7, 1) * DAY_S);
-
-        z->change[z->n++] = (struct change){ summer.from_s, z->rule.daylight_s };
-        z->change[z->n++] = (struct change){ summer.until_s, z->rule.standard_s };
-    }
-    *ret = z;
-    return 0;
+    return by_rule(ret, &(struct zone_rule){ .standard_s = offset_s });
 }
 
 /* H, HH, HMM, HHMM, H:MM or HH:MM, and nothing after it. */
@@ -269,7 +235,7 @@ int zone_open_posix(struct zone **ret, const char *text)
 {
     struct zone_rule rule;
 
-    return zone_rule_parse(&rule, text) == 0 ? by_rule(ret, &rule, 0) : -ENOENT;
+    return zone_rule_parse(&rule, text) == 0 ? by_rule(ret, &rule) : -ENOENT;
 }
 
 /* Returns -ENOENT if the name is no zone. */
@@ -291,8 +257,6 @@ static int by_name(struct zone **ret, const char *name, const char *directory)
     e = is_name(name) ? read_file(ret, path) : -ENOENT;
     if (e == 0 || e == -ENOMEM)
         return e;
-    if (strcmp(name, "America/New_York") == 0)
-        return new_york(ret);
     return zone_open_posix(ret, name);
 }
 

@@ -2,9 +2,9 @@
  * zone.h - the one reader of time zones, for commands, HTTP and calendars.
  *
  * A zone is a name of the tz database (in $TZDIR, else /usr/share/zoneinfo), an offset (`+03:00`),
- * `local` for the machine's own zone, or a POSIX rule (`CET-1CEST,M3.5.0,M10.5.0/3`). `UTC` and
- * `America/New_York` are known without the database. `UTC+3` and its kind are refused: people mean
- * three hours ahead of UTC, and POSIX means three hours behind.
+ * `local` for the machine's own zone, or a POSIX rule (`CET-1CEST,M3.5.0,M10.5.0/3`). `UTC` is
+ * known without the database. `UTC+3` and its kind are refused: people mean three hours ahead of
+ * UTC, and POSIX means three hours behind.
  *
  * Thread:  any; an open zone never changes.
  * Memory:  allocated in zone_open().

@@ -38,8 +38,11 @@ void itch_day_set(struct decoder *d, int32_t day, const uint8_t *m, uint64_t arr
     char error[ZONE_ERROR_BYTES];
     struct zone *z;
 
-    if (zone_open(&z, "America/New_York", error) < 0)
+    if (zone_open(&z, "America/New_York", error) < 0) {
+        if (m != NULL && !d->has_missed)
+            decoder_fault(d, "%s", error);
         return;
+    }
     if (day == 0)
         day =
             (int32_t)((s + zone_offset_s(z, s) - (int64_t)(time_of_day_ns(m) / NS_PER_S)) / DAY_S);

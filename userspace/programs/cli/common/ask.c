@@ -12,6 +12,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "base/calendar/calendar.h"
 #include "base/clock.h"
 #include "base/io_engine.h"
 #include "base/protobuf/field_walk.h"
@@ -47,7 +48,7 @@ bool cli_config_load(const char *file, struct config **ret, char *error)
     error[0] = '\0';
     rc = file != NULL ? config_load(file, *ret, error) : config_init_defaults(*ret);
     if (rc < 0 && error[0] == '\0')
-        snprintf(error, CONFIG_ERROR_BYTES, "%s", strerror(-rc));
+        snprintf(error, CONFIG_ERROR_BYTES, "%s", rc == -EINVAL ? CALENDAR_NO_ZONE : strerror(-rc));
     /* A command that opens the log does without io_uring if its node is told to. */
     if (rc == 0 && (*ret)->io_engine == CONFIG_IO_EPOLL)
         io_engine_set(IO_ENGINE_EPOLL);

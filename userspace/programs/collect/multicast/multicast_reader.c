@@ -685,8 +685,13 @@ static int receiver_open(void **ret, struct feed *f, const char *file, const str
     if (r == NULL)
         return REFUSE(keys, "%s", strerror(ENOMEM));
     r->feed = f;
-    if (keys_read(r, file, keys, error) < 0 ||
-        (calendar_set_init(&r->calendars) < 0 && REFUSE(keys, "%s", strerror(ENOMEM)) < 0)) {
+    int e = keys_read(r, file, keys, error);
+
+    if (e >= 0) {
+        e = calendar_set_init(&r->calendars);
+        e = e == 0 ? 0 : REFUSE(keys, "%s", e == -ENOMEM ? strerror(ENOMEM) : CALENDAR_NO_ZONE);
+    }
+    if (e < 0) {
         free(r);
         return -EINVAL;
     }

@@ -64,9 +64,10 @@ static int take_calendars(struct answering *a, const struct calendar_set *set)
 {
     struct making *m = &a->making;
     const char *name = a->request.bar_calendar;
+    int e = set == NULL ? calendar_set_init(&a->built_in) : 0;
 
-    if (set == NULL && calendar_set_init(&a->built_in) < 0)
-        return -ENOMEM;
+    if (e < 0)
+        return e == -ENOMEM ? e : REFUSE(m, CALENDAR_NO_ZONE);
     m->calendars = set = set ?: &a->built_in;
     for (uint32_t i = 0; i < set->n; i++)
         if (name[0] != '\0' ? strcmp(set->calendar[i]->name, name) == 0 : set->n == 1)
@@ -74,8 +75,9 @@ static int take_calendars(struct answering *a, const struct calendar_set *set)
     /* The configuration's own calendar of that name comes first. */
     if (m->calendar == NULL && strcmp(name, CALENDAR_CME) == 0) {
         calendar_set_fini(&a->built_in);
-        if (calendar_set_init_cme(&a->built_in) < 0)
-            return -ENOMEM;
+        e = calendar_set_init_cme(&a->built_in);
+        if (e < 0)
+            return e == -ENOMEM ? e : REFUSE(m, CALENDAR_NO_ZONE);
         m->calendars = &a->built_in;
         m->calendar = a->built_in.calendar[0];
     }

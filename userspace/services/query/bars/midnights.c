@@ -10,7 +10,7 @@
 
 #define HOUR_S 3600
 
-static struct zone *new_york; /* NULL: there was no memory for it */
+static struct zone *new_york; /* NULL: it cannot be read */
 
 static void open_new_york(void)
 {
