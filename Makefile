@@ -322,7 +322,7 @@ test-web: ## install a browser and tools from npm; lint the web page, check its 
 	@$(MAKE) -s -j$$(nproc) BUILD=release all
 	@cd tests/web && npm ci --silent --no-audit --no-fund
 	@tests/web/check.sh
-	@SLUICE_BIN=build/release node tests/web/test_page.js
+	@set -e; for file in tests/web/test_*.js; do SLUICE_BIN=build/release node $$file; done
 
 test-ecosystem: ## install programs from conda-forge (needs micromamba) and npm, and test Sluice with them; TESTS names files
 	@deploy/deps.sh ecosystem
