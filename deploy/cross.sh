@@ -27,7 +27,7 @@ if [ ${#missing[@]} -gt 0 ]; then
 fi
 
 # An apt of its own: another architecture, another state, the same sources and keys.
-if [ ! -e "$root/complete" ]; then
+if [ "$(cat "$root/complete" 2>/dev/null)" != "${packages[*]}" ]; then
   rm -rf "$root"
   mkdir -p "$root"/apt/{lists/partial,archives/partial}
   : >"$root/apt/status"
@@ -46,7 +46,7 @@ if [ ! -e "$root/complete" ]; then
   apt-get "${apt[@]}" -y --download-only install "${wanted[@]}" >>"$root/log" 2>&1 || { tail -n 20 "$root/log" >&2; exit 1; }
   for deb in "$root"/apt/archives/*.deb; do dpkg-deb -x "$deb" "$root"; done
   rm -rf "$root/apt"
-  touch "$root/complete"
+  echo "${packages[*]}" >"$root/complete"
 fi
 
 export PKG_CONFIG_LIBDIR=$root/usr/lib/aarch64-linux-gnu/pkgconfig:$root/usr/share/pkgconfig PKG_CONFIG_SYSROOT_DIR=$root
