@@ -1,6 +1,6 @@
 // candles.js - the chart of one symbol over the whole range of a query. The range decides the length of the bars.
 import { bad, button, make, note } from './elements.js'
-import { count, iso, seconds, short, unix } from './format.js'
+import { clock, count, seconds, short, unix, zone } from './format.js'
 import { colour, plot, valueAxis, zoomOf, zoomText } from './plot.js'
 import { Refusal } from './requests.js'
 
@@ -143,7 +143,7 @@ export function candles(view, filter, isPaused) {
       volume: { range: (_, _low, high) => [0, 5.5 * (high || 1)] }
     },
     axes: [valueAxis(prices.format, { side: 1 })],
-    series: [{ label: 'UTC', value: (_u, _v, _s, i) => (bars.length > 0 ? iso(unix((bars[i ?? -1] ?? bars[bars.length - 1]).time)).slice(0, 19).replace('T', ' ') : '–') },
+    series: [{ label: zone, value: (_u, _v, _s, i) => (bars.length > 0 ? clock(unix((bars[i ?? -1] ?? bars[bars.length - 1]).time)).slice(0, 19) : '–') },
       ...PARTS.map(part => /** @type {uPlot.Series} */ ({
         label: part, scale: part === 'volume' ? part : 'y', paths: () => null, points: { show: false },
         value: (_u, _v, _s, i) => bars.at(i ?? -1)?.[part] ?? '–'

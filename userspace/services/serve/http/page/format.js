@@ -1,4 +1,4 @@
-// format.js - numbers, sizes and times as people read them. All times are UTC. A missing value is a dash.
+// format.js - numbers, sizes and times as people read them. All times are shown in one zone. A missing value is a dash.
 
 const plain = new Intl.NumberFormat('en', { maximumFractionDigits: 1 })
 const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 })
@@ -32,14 +32,54 @@ export const seconds = s => {
 export const count = (n, one, many = one + 's') => `${number(n)} ${n === 1 ? one : many}`
 
 /** @param {number} unixSeconds */
-export const iso = unixSeconds => new Date(unixSeconds * 1000).toISOString()
+export const iso = unixSeconds => new Date(Math.round(unixSeconds * 1000)).toISOString()
 
 /** @param {string} time in RFC 3339 */
 export const unix = time => Date.parse(time) / 1000
 
+/** The zone of all times that the page shows or reads. */
+export let zone = 'UTC'
+/** @param {string} timeZone */
+const offsetsIn = timeZone => new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' })
+let offsets = offsetsIn(zone)
+
+/** Returns false, and changes nothing, if the browser does not know the zone. @param {string | null | undefined} name */
+export function setZone(name) {
+  if (!name) return false
+  const wanted = name === 'local' ? new Intl.DateTimeFormat().resolvedOptions().timeZone : name
+  try {
+    offsets = offsetsIn(wanted)
+  } catch {
+    return false
+  }
+  zone = wanted
+  return true
+}
+
+/** The name of a column or fact with times. @param {string} name */
+export const zoned = name => `${name} (${zone})`
+
+/** Like -05:00. @param {number} unixSeconds */
+const offsetText = unixSeconds => /[+-]\d\d:\d\d/.exec(offsets.format(unixSeconds * 1000))?.[0] ?? '+00:00'
+/** In seconds east of UTC. @param {number} unixSeconds */
+const offset = unixSeconds => -unix('1970-01-01T00:00:00' + offsetText(unixSeconds))
+
+/** What the zone's clocks show, like 2026-12-21 10:00:00.000. @param {number} unixSeconds */
+export const clock = unixSeconds => iso(unixSeconds + offset(unixSeconds)).slice(0, 23).replace('T', ' ')
+
+/** A time that the node reads as the same moment. In the hour that clocks show twice, it needs its offset. @param {number} unixSeconds */
+export function stamp(unixSeconds) {
+  const own = offset(unixSeconds)
+  const isTwice = [-86400, 86400].map(day => offset(unixSeconds + day)).some(other => other !== own && offset(unixSeconds + own - other) === other)
+  return isTwice ? clock(unixSeconds).replace(' ', 'T') + offsetText(unixSeconds) : clock(unixSeconds)
+}
+
+/** The parameters for a range, widened to whole seconds. @param {number} from @param {number} to in Unix seconds */
+export const between = (from, to) =>
+  ({ from: stamp(Math.max(0, Math.floor(from))).replace('.000', ''), to: stamp(Math.ceil(to)).replace('.000', ''), 'time-zone': zone })
+
 /** Today's times have no date. @param {string | null | undefined} time in RFC 3339 */
-export const moment = time =>
-  (time ? time.slice(time.startsWith(new Date().toISOString().slice(0, 10)) ? 11 : 0, 23).replace('T', ' ').replace('Z', '') : '')
+export const moment = time => (time ? stamp(unix(time)).replace(clock(Date.now() / 1000).slice(0, 11), '') : '')
 
 /** The node's messages begin with a small letter. @param {string} text */
 export const sentence = text => text.replace(/^[a-z]+ /, word => word[0].toUpperCase() + word.slice(1))

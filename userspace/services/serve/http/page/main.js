@@ -1,6 +1,6 @@
 // main.js - the frame: the navigation, the header with the worst problem, and the view that the address names.
 import { badge, command, link, make, show, url } from './elements.js'
-import { sentence } from './format.js'
+import { sentence, setZone, zone } from './format.js'
 import { record } from './metrics.js'
 import { Refusal, ask, reason, repeat } from './requests.js'
 import { View } from './view.js'
@@ -52,6 +52,8 @@ let current = VIEWS[0]
 let query = {}
 let leaving = new AbortController()
 let session = new AbortController()
+/** @type {string | undefined} */
+let clusterZone
 
 /** The address of a problem's cause. @param {Problem} problem */
 function cause(problem) {
@@ -100,6 +102,22 @@ async function checkNode(signal) {
     ` node ${info.node}${also(info.node_name, 'node1')}, region ${info.region}${also(info.region_name, 'local')}, ${role}`)
 }
 
+/** Takes the zone of the address, or else the last such zone of this tab, the cluster's, or UTC. */
+function chooseZone() {
+  const asked = query['time-zone']
+  if (setZone(asked)) return sessionStorage.setItem('zone', zone)
+  if (!setZone(sessionStorage.getItem('zone')) && !setZone(clusterZone)) setZone('UTC')
+  if (asked) $('view').append(make('p', { class: 'error card' }, `The browser knows no zone "${asked}". Times are in ${zone}.`))
+}
+
+/** @param {AbortSignal} signal */
+async function checkZone(signal) {
+  /** @type {Settings} */
+  const answer = await (await ask('/settings', signal)).json(), last = clusterZone
+  clusterZone = answer.settings.find(setting => setting.key === 'time.zone')?.value || undefined
+  if (clusterZone !== last && clusterZone !== zone && !sessionStorage.getItem('zone')) openView()
+}
+
 function openView() {
   const [, name, search] = /^#?\/?([^?]*)\??(.*)$/.exec(location.hash) ?? []
   const last = current, focused = $('view').contains(document.activeElement) ? document.activeElement : null
@@ -113,6 +131,7 @@ function openView() {
   // A reader who has left the audit trail needs no other token.
   if (!$('main').classList.contains('stale')) $('login').hidden = true
   $('view').replaceChildren()
+  chooseZone()
   if (name && !named(name)) $('view').append(make('p', { class: 'error card' }, `There is no view "${name}". This is the overview.`))
   current.open(new View(current.name, query, $('view'), leaving.signal))
   if (current !== last) scrollTo(0, 0)
@@ -130,6 +149,7 @@ function start() {
   const { signal } = session = new AbortController()
   const soon = () => AbortSignal.any([signal, AbortSignal.timeout(10000)])
   repeat(signal, () => checkNode(soon()), () => { /* the header says it */ }, 1000)
+  repeat(signal, () => checkZone(soon()), () => { /* the views name the zone that they use */ }, 30000)
   repeat(signal, () => checkHealth(soon()), error => {
     show($('health'), make('span', { class: 'pill critical' }, reason(error)))
     $('main').classList.add('stale')

@@ -1,5 +1,5 @@
-// plot.js - plots over time, drawn by uPlot: in UTC, in the colours of the style sheet, and as wide as their place.
-import { iso } from './format.js'
+// plot.js - plots over time, drawn by uPlot: in the page's zone, in the colours of the style sheet, and as wide as their place.
+import { clock, zone } from './format.js'
 
 /** @param {string} name of a colour in the style sheet */
 export const colour = name => () => getComputedStyle(document.documentElement).getPropertyValue('--' + name)
@@ -17,7 +17,7 @@ export const valueAxis = (format, more) => axis({
 const timeAxis = () => axis({
   space: 80,
   size: 38,
-  values: (_, ticks, _axis, _space, step) => ticks.map(iso).map((time, i, all) => (step >= 86400 ? time.slice(0, 10)
+  values: (_, ticks, _axis, _space, step) => ticks.map(clock).map((time, i, all) => (step >= 86400 ? time.slice(0, 10)
     : time.slice(11, step < 1 ? 23 : step < 60 ? 19 : 16) + (all[i - 1]?.startsWith(time.slice(0, 10)) ? '' : '\n' + time.slice(0, 10))))
 })
 
@@ -31,7 +31,7 @@ export function plot(place, signal, zoom, options) {
   const u = new uPlot({
     ...options,
     width: place.clientWidth,
-    tzDate: time => uPlot.tzDate(new Date(time * 1000), 'Etc/UTC'),
+    tzDate: time => uPlot.tzDate(new Date(time * 1000), zone),
     axes: [timeAxis(), ...options.axes],
     cursor: { ...options.cursor, drag: { x: true, setScale: false, dist: 6 }, bind: { dblclick: () => () => { zoom(); return null } } },
     hooks: {

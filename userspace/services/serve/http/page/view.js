@@ -1,10 +1,14 @@
 // view.js - what a view gets: its parameters, a place for its cards, and requests that end when it is left.
 import { make, show, url } from './elements.js'
+import { zone } from './format.js'
 import { Refusal, ask, parse, reason, repeat } from './requests.js'
 
 const QUERY_MS = 70000 // the node ends a query after a minute
 
 /** @typedef {{ name: string, label: string, hint?: string, choices?: string[], kind?: 'check' | 'long' }} Field */
+
+/** The field beside those of times. @type {Field} */
+export const ZONE = { name: 'time-zone', label: 'Zone', hint: "the cluster's" }
 
 export class View {
   /** @param {string} name @param {Record<string, string | undefined>} query @param {Element} root @param {AbortSignal} signal */
@@ -69,10 +73,14 @@ export class View {
 
   /** A form whose values are the view's parameters. @param {Field[]} fields @param {string} action */
   form(fields, action = 'Find') {
-    const form = make('form', {}, ...fields.map(field => control(field, this.query[field.name] ?? '')), make('button', { class: 'primary' }, action))
+    const form = make('form', {}, ...fields.map(field => control(field, field === ZONE ? zone : this.query[field.name] ?? '')), make('button', { class: 'primary' }, action))
     form.addEventListener('submit', event => {
       event.preventDefault()
-      this.go(Object.fromEntries([...new FormData(form)].map(([key, value]) => [key, String(value)])))
+      const values = Object.fromEntries([...new FormData(form)].map(([key, value]) => [key, String(value)]))
+      if (values[ZONE.name] === '') sessionStorage.removeItem('zone')
+      // An address with times names their zone, so that it shows the same to everybody.
+      if (values[ZONE.name] === zone && !values.from && !values.to) delete values[ZONE.name]
+      this.go(values)
     })
     form.addEventListener('change', ({ target }) => {
       if (target instanceof HTMLInputElement && target.type === 'checkbox') form.requestSubmit()

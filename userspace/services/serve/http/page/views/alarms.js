@@ -1,6 +1,6 @@
 // alarms.js - each alarm with its state and the figure that it watches.
 import { badge, link, make, note, table } from '../elements.js'
-import { moment } from '../format.js'
+import { moment, zoned } from '../format.js'
 
 /** @param {import('../view.js').View} view */
 export function alarms(view) {
@@ -9,6 +9,6 @@ export function alarms(view) {
     const answer = await view.json('/alarms')
     return [answer.note && note(answer.note), table(answer.alarms, 'There are no alarms. "sluice rule set NAME --alarm" makes one.', [
       ['Name', r => link(make('b', {}, r.name), 'rules', { name: r.name })], ['State', r => badge(r.enabled ? r.alarm?.state ?? r.state : r.state)],
-      ['Time (UTC)', r => moment(r.alarm?.time), 'whole'], ['Condition', r => r.alarm?.summary, 'text'], ['Target', r => r.target], ['Last error', r => r.error, 'text']])]
+      [zoned('Time'), r => moment(r.alarm?.time), 'whole'], ['Condition', r => r.alarm?.summary, 'text'], ['Target', r => r.target], ['Last error', r => r.error, 'text']])]
   })
 }

@@ -1,6 +1,6 @@
 // audit.js - who did what, from where and with which result; and the newest signed checkpoint.
 import { badge, code, facts, link, make, mono, note, table } from '../elements.js'
-import { moment, number } from '../format.js'
+import { moment, number, zoned } from '../format.js'
 import { Refusal } from '../requests.js'
 
 /** A signed note has its text, an empty line, and a line for each signature. @param {string} signed */
@@ -25,7 +25,7 @@ export function audit(view) {
     const { entries, next, warning } = await view.json('/audit', { ...filter, cursor, limit: 100 })
     const notes = warning ? [note(`Warning: ${warning}.`)] : []
     return [...notes, table(entries, next ? 'This part of the trail has no such entry. Older parts may have.' : 'The trail has no such entry.', [
-      ['Time (UTC)', e => moment(e.time), 'whole'], ['Actor', e => e.actor && link(e.actor, 'audit', { ...filter, actor: e.actor })], ['From', e => e.from],
+      [zoned('Time'), e => moment(e.time), 'whole'], ['Actor', e => e.actor && link(e.actor, 'audit', { ...filter, actor: e.actor })], ['From', e => e.from],
       ['Node', e => e.node || '', 'number'], ['Action', e => e.action, 'whole'], ['Result', e => make('span', {}, badge(e.result), e.count > 1 && ` ${number(e.count)} times`)],
       ['Detail', e => (e.detail || e.message) && make('div', {}, mono(e.detail), e.message && make('div', { class: 'note' }, e.message)), 'text']]),
     make('div', { class: 'buttons' }, cursor && link('Newest', 'audit', filter), next && link('Older', 'audit', { ...filter, cursor: next }))]

@@ -1,6 +1,6 @@
 // cluster.js - the nodes of each region, and the commands that suit the cluster's state.
 import { bad, badge, commands, facts, make, note, show } from '../elements.js'
-import { bytes, count, iso, number, seconds, sentence } from '../format.js'
+import { bytes, clock, count, number, seconds, sentence } from '../format.js'
 import { past } from '../metrics.js'
 
 /** @param {Member} m */
@@ -13,7 +13,7 @@ const entries = n => count(n, 'entry', 'entries')
 /** It is a problem in its last 14 days. @param {Member} m */
 function certificate(m) {
   if (m.certificateUntil === 0) return 'none'
-  const text = `until ${iso(m.certificateUntil).slice(0, 10)}` + (m.certificateEndsWith && `, as its CA ${m.certificateEndsWith}`)
+  const text = `until ${clock(m.certificateUntil).slice(0, 10)}` + (m.certificateEndsWith && `, as its CA ${m.certificateEndsWith}`)
   return m.certificateUntil - Date.now() / 1000 < 14 * 86400 ? bad(text) : text
 }
 

@@ -1,6 +1,6 @@
 // dead_letters.js - the events that rules have given up, the oldest first.
 import { badge, commands, link, make, note, table, why } from '../elements.js'
-import { moment, quoted } from '../format.js'
+import { moment, quoted, zoned } from '../format.js'
 
 /** @param {import('../view.js').View} view */
 export function deadLetters(view) {
@@ -10,7 +10,7 @@ export function deadLetters(view) {
     /** @type {{ deadLetters: Execution[], next: string | null, note: string }} */
     const answer = await view.json('/deadletters', { rule, cursor, limit: 50 })
     return [answer.note && note(answer.note), table(answer.deadLetters, 'There are no dead letters.', [
-      ['Given up (UTC)', x => link(moment(x.endedTime) || 'steps', 'execution', { id: x.ingestionId, rule: x.rule }), 'whole'],
+      [zoned('Given up'), x => link(moment(x.endedTime) || 'steps', 'execution', { id: x.ingestionId, rule: x.rule }), 'whole'],
       ['Rule', x => make('span', {}, link(x.rule, 'rules', { name: x.rule }), x.redriving && ' ', x.redriving && badge('redriving'))],
       ['Event', x => x.event && `${x.event.type} ${x.event.symbol ?? ''}`], ['Attempts', x => x.attempts, 'number'],
       ['Error', x => x.error, 'text'], ['Why', x => why(x.ingestionId), 'number']]),

@@ -1,10 +1,11 @@
 // events.js - finds events, draws the chart of a symbol, and downloads what was found.
 import { LENGTHS, candles, gapsOf, warningsOf } from '../candles.js'
 import { bad, button, link, make, mono, note, show, table, url, why } from '../elements.js'
-import { bytes, iso, moment } from '../format.js'
+import { bytes, iso, moment, zone, zoned } from '../format.js'
 import { follow, past, perSecond } from '../metrics.js'
 import { zoomOf } from '../plot.js'
 import { Refusal, ask, parse, reason } from '../requests.js'
+import { ZONE } from '../view.js'
 
 const ROWS = 50
 const BUSY_PER_S = 5000
@@ -61,7 +62,7 @@ function search(view) {
   const form = view.form([
     { name: 'symbol', label: 'Symbol', hint: 'AAPL' }, { name: 'type', label: 'Type', choices: ['all', 'trade', 'quote', 'orderbook', 'bar'] },
     { name: 'source', label: 'Source' }, { name: 'from', label: 'From', hint: '1h ago' }, { name: 'to', label: 'To', hint: '16:00' },
-    { name: 'time-zone', label: 'Zone of these times', hint: "the cluster's time.zone" }, { name: 'length', label: 'Bars', choices: ['auto', ...Object.keys(LENGTHS)] },
+    ZONE, { name: 'length', label: 'Bars', choices: ['auto', ...Object.keys(LENGTHS)] },
     { name: 'conditions', label: 'Sale conditions', choices: ['default', 'none', 'cta', 'utp'] },
     { name: 'where', label: 'Pattern', hint: '{"price": [{"numeric": [">", 100]}]}', kind: 'long' }, { name: 'paused', label: 'Pause', kind: 'check' },
     { name: 'as-sent', label: 'As sent', kind: 'check' }, { name: 'allow-stale', label: 'Allow stale data', kind: 'check' }])
@@ -76,9 +77,10 @@ function search(view) {
 export function events(view) {
   const { query } = view, zoom = zoomOf(query.zoom)
   /** @type {Query} */
-  const filter = Object.fromEntries(['symbol', 'type', 'source', 'from', 'to', 'time-zone', 'where', 'allow-stale'].filter(key => query[key]).map(key => [key, query[key]]))
+  const filter = Object.fromEntries(['symbol', 'type', 'source', 'from', 'to', 'where', 'allow-stale'].filter(key => query[key]).map(key => [key, query[key]]))
   if (zoom) [filter.from, filter.to] = zoom.map(iso)
   const isAll = Object.keys(filter).length === 0 && !query.after
+  filter['time-zone'] = zone
   search(view)
   if (filter.symbol) candles(view, { ...filter }, () => Boolean(query.paused))
   if (query['as-sent']) filter['as-sent'] = 'true' // bars always apply cancels
@@ -95,7 +97,7 @@ export function events(view) {
     const found = sampled.length > 0 ? { events: sampled } : await view.json('/events', { ...filter, limit: ROWS, order: 'newest', after: query.after })
     isLoaded = true
     show(body, table(found.events, isAll ? 'The log has no events yet.' : 'There is no such event.', [
-      ['Time (UTC)', e => moment(e.timestamp), 'whole'], ['Type', e => e.type], ['Symbol', e => e.symbol && link(e.symbol, 'events', { ...query, symbol: e.symbol, after: '' })],
+      [zoned('Time'), e => moment(e.timestamp), 'whole'], ['Type', e => e.type], ['Symbol', e => e.symbol && link(e.symbol, 'events', { ...query, symbol: e.symbol, after: '' })],
       ['Price', price, 'number'], ['Size', size, 'number'], ['Source', e => e.source], ['Id', e => mono(e.id)], ['Risk', e => e.risk, 'number'],
       ['Why', e => why(e.ingestionId), 'number']]),
     make('div', { class: 'buttons' }, query.after && link('Newest', 'events', { ...query, after: '' }), found.next && link('Older', 'events', { ...query, after: found.nextEpoch ? `${found.next}@${found.nextEpoch}` : found.next })))

@@ -1,6 +1,6 @@
 // execution.js - what the rules did with one event. A flow's states are drawn on a common axis of time.
 import { bad, badge, bar, code, facts, link, make, note, why } from '../elements.js'
-import { count, moment, seconds } from '../format.js'
+import { count, moment, seconds, zoned } from '../format.js'
 
 /** The steps of each visit to a state. Those of parallel branches are interleaved. @param {Step[]} steps */
 function visits(steps) {
@@ -42,8 +42,8 @@ function waterfall(steps) {
 /** @param {Execution} x */
 const card = x => make('section', { class: 'card' },
   make('h2', {}, x.rule ? link(x.rule, 'rules', { name: x.rule }) : 'No rule', ' ', badge(x.outcome)),
-  facts([['Event', why(x.ingestionId)], ['Role', x.role], ['Attempts', x.attempts], ['Begun (UTC)', moment(x.begunTime)],
-    ['Ended (UTC)', moment(x.endedTime)], ['Error', bad(x.error)]]),
+  facts([['Event', why(x.ingestionId)], ['Role', x.role], ['Attempts', x.attempts], [zoned('Begun'), moment(x.begunTime)],
+    [zoned('Ended'), moment(x.endedTime)], ['Error', bad(x.error)]]),
   x.steps && x.steps.length > 0 && waterfall(x.steps), Boolean(x.stepsLeftOut) && note(`The record lacks ${count(x.stepsLeftOut ?? 0, 'step')}.`))
 
 /** @param {import('../view.js').View} view */

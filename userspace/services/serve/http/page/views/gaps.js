@@ -1,6 +1,6 @@
 // gaps.js - what is missing of tracked producers and of collectors' streams.
 import { bad, link, note, table, tiles } from '../elements.js'
-import { moment, number, seconds } from '../format.js'
+import { moment, number, seconds, zoned } from '../format.js'
 
 /** @param {import('../view.js').View} view */
 export function gaps(view) {
@@ -15,7 +15,7 @@ export function gaps(view) {
       ['Producer', g => g.producer], ['Run', g => (g.unit ? '–' : g.run), 'number'],
       ['First', g => (g.unit === 'ms' ? '–' : g.first), 'number'], ['Last', g => (g.unit === 'ms' ? '–' : g.last), 'number'],
       ['Missing', g => (g.unit === 'ms' ? seconds(g.batches / 1000) : number(g.batches)), 'number'],
-      ['From (UTC)', g => moment(g.from), 'number'], ['To (UTC)', g => moment(g.to), 'number'],
+      [zoned('From'), g => moment(g.from), 'number'], [zoned('To'), g => moment(g.to), 'number'],
       ['State', g => (g.permanent ? 'permanent' : g.state)],
       ['Events', g => link('of that time', 'events', { from: g.from, to: g.to }), 'number']]),
     more && note('"sluice gaps" lists all.')]

@@ -1,6 +1,6 @@
 // overview.js - this node now and in the last hour, and what became of the events that were sent to it.
 import { bad, badge, bar, link, make, note, show, table, tiles } from '../elements.js'
-import { bytes, iso, moment, number, rate, seconds, short } from '../format.js'
+import { bytes, clock, moment, number, rate, seconds, short, zone, zoned } from '../format.js'
 import { follow, past, perSecond } from '../metrics.js'
 import { colour, plot, valueAxis, zoomOf, zoomText } from '../plot.js'
 
@@ -117,11 +117,11 @@ function feeds(now) {
 const collected = rows => table(rows, '', [['Feed', f => f.name], ['Collector', f => f.collector], ['State', f => badge(f.state)],
   ['Events', f => number(f.events), 'number'], ['Lost', f => number(f.lost), 'number'], ['Lag', f => seconds(f.lagMs / 1000), 'number'],
   ['Reconnects', f => number(f.reconnects), 'number'], ['Spool', f => bytes(f.spoolBytes), 'number'],
-  ['Last error (UTC)', f => (f.errorTime ? make('span', {}, moment(f.errorTime), ' ', f.error) : f.error)]])
+  [zoned('Last error'), f => (f.errorTime ? make('span', {}, moment(f.errorTime), ' ', f.error) : f.error)]])
 
 /** The failing streams and the last notice of a feed. @param {Feed} f */
 const troubles = f => [f.failingStreams > 0 && note(`Failing streams in ${f.name} of ${f.collector}: ${f.failingStreams}. `, bad(f.failure ?? '')),
-  f.noticeTime !== undefined && note(`Notice for ${f.name} of ${f.collector}, `, moment(f.noticeTime), ` UTC: ${f.notice}`)]
+  f.noticeTime !== undefined && note(`Notice for ${f.name} of ${f.collector}, `, moment(f.noticeTime), ` ${zone}: ${f.notice}`)]
 
 /** @param {Feed[]} rows */
 const collectorsOf = rows => [collected(rows), ...rows.flatMap(troubles)]
@@ -142,7 +142,7 @@ function graphs(view) {
       y: { range: (_, _low, high) => [0, 1.1 * high || 1] }
     },
     axes: [valueAxis(format)],
-    series: [{ label: 'UTC', value: (u, _value, _series, at) => u.data[0].length > 0 ? iso(u.data[0][at ?? -1] ?? u.data[0][u.data[0].length - 1]).slice(11, 19) : '–' },
+    series: [{ label: zone, value: (u, _value, _series, at) => u.data[0].length > 0 ? clock(u.data[0][at ?? -1] ?? u.data[0][u.data[0].length - 1]).slice(11, 19) : '–' },
       ...lines.map(([, label, tone], line) => /** @type {uPlot.Series} */ ({
         label, stroke: colour(tone), width: 1.5, fill: line === 0 ? () => colour(tone)() + '1c' : undefined,
         points: { show: false, size: 4, fill: colour(tone), filter: (u, series) => alone(u.data[series]) },

@@ -1,6 +1,6 @@
 // rules.js - all rules and flows, or one of them with its recent executions.
 import { bad, badge, code, commands, facts, link, make, note, show, table, tiles, why } from '../elements.js'
-import { moment, number, quoted, seconds, unix } from '../format.js'
+import { moment, number, quoted, seconds, unix, zoned } from '../format.js'
 import { follow } from '../metrics.js'
 import { Refusal, reason } from '../requests.js'
 
@@ -41,14 +41,14 @@ function one(view, name) {
       ['Failed attempts', number(r.failedAttempts)], ['Dead letters', letters(r)], ['Redriven', number(r.redriven)],
       r.executions ? ['Mean execution', seconds(r.executions.meanSeconds)] : false,
       r.executions ? ['Caught failures', number(r.executions.caught)] : false]),
-    facts([['Target', r.target], ['Alarm', r.alarm?.summary], ['Last error', bad(r.error)], ['Failed at (UTC)', r.error && moment(r.errorTime)],
-      ['Resumes at (UTC)', moment(r.resumesTime)]])]
+    facts([['Target', r.target], ['Alarm', r.alarm?.summary], ['Last error', bad(r.error)], [zoned('Failed at'), r.error && moment(r.errorTime)],
+      [zoned('Resumes at'), moment(r.resumesTime)]])]
   })
   view.watch(recent, async () => {
     /** @type {{ executions: Execution[], note: string }} */
     const answer = await view.json(path + '/executions', { limit: 20 })
     return [answer.note && note(answer.note), table(answer.executions, 'No execution is recorded. Successes are only sampled.', [
-      ['Begun (UTC)', x => link(moment(x.begunTime) || 'steps', 'execution', { id: x.ingestionId, rule: name }), 'whole'], ['Outcome', x => badge(x.outcome)],
+      [zoned('Begun'), x => link(moment(x.begunTime) || 'steps', 'execution', { id: x.ingestionId, rule: name }), 'whole'], ['Outcome', x => badge(x.outcome)],
       ['Attempts', x => x.attempts, 'number'], ['Took', x => x.begunTime && x.endedTime && seconds(unix(x.endedTime) - unix(x.begunTime)), 'number'],
       ['Error', x => x.error, 'text'], ['Why', x => why(x.ingestionId), 'number']])]
   }, 5000)

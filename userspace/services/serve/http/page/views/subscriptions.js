@@ -1,6 +1,6 @@
 // subscriptions.js - the named subscriptions, and how far each one lags.
 import { badge, make, mono, table } from '../elements.js'
-import { bytes, moment, number, seconds } from '../format.js'
+import { bytes, moment, number, seconds, zoned } from '../format.js'
 
 /** @typedef {Subscription & { numbers: number[] }} Row */
 
@@ -45,6 +45,6 @@ export function subscriptions(view) {
       ['Reader', s => (s.member ? `member ${s.member} (${s.holder})` : s.holder), 'whole'], ['Member’s name', s => s.memberName],
       ['Position', s => mono(s.position), 'whole'], ['Lag', s => seconds(s.ownLagSeconds ?? s.lagSeconds), 'number'],
       ['Events behind', eventsText, 'number'], ['Bytes behind', s => bytes(ownBytes(s)), 'number'],
-      ['Moved (UTC)', s => moment(s.movedTime), 'number'], ['Pattern', s => mono(s.pattern)], ['Will skip', s => mono(s.skips?.join(' '))]])]
+      [zoned('Moved'), s => moment(s.movedTime), 'number'], ['Pattern', s => mono(s.pattern)], ['Will skip', s => mono(s.skips?.join(' '))]])]
   })
 }

@@ -1,7 +1,7 @@
 // symbols.js - each symbol with its last trade and quote, or its last stored bar, and its rate. Only one page of them is drawn.
 import { gapsOf } from '../candles.js'
 import { link, make, note, show, table, why } from '../elements.js'
-import { count, moment, number, rate } from '../format.js'
+import { count, moment, number, rate, zoned } from '../format.js'
 import { reason } from '../requests.js'
 
 const ROWS = 100
@@ -104,7 +104,7 @@ function draw(view, all) {
       ['Symbol', r => link(make('b', {}, r.symbol), 'events', { symbol: r.symbol })],
       ['Last price', price, 'number'], ['Size', r => r.trade?.size, 'number'],
       ['Bid', r => r.quote?.bidPrice, 'number'], ['Ask', r => r.quote?.askPrice, 'number'],
-      ['Events', r => rate(r.events / 60), 'number'], ['Time (UTC)', r => moment(newest(r)?.timestamp), 'number'],
+      ['Events', r => rate(r.events / 60), 'number'], [zoned('Time'), r => moment(newest(r)?.timestamp), 'number'],
       ['Why', r => { const e = newest(r); return e && why(e.ingestionId) }, 'number']])]
 }
 
