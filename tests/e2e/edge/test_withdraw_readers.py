@@ -95,6 +95,9 @@ def test_queries_report_until_replaced(node: Node) -> None:
         assert reported(node, *options.split()) == events, options
     answer = get(node, "/events").json()
     assert (answer["withdrawn"], answer["warnings"], answer["complete"]) == (60, ["withdrawn"], True)
+    assert get(node, "/bars", symbol="A", source="feed", to=moment(80)).json()["withdrawals"] == [
+        {"number": 1, "source": "feed", "events": 20, "from": moment(60).replace("Z", ".000000000Z"),
+         "to": moment(79).replace("Z", ".000000000Z")}]
     assert get(node, "/events", format="csv").headers["Sluice-Warnings"] == "withdrawn"
     assert re.search(rb"sluice\.withdrawn..60", node.cli("query", "--format", "parquet").stdout, re.DOTALL)
 

@@ -82,6 +82,10 @@ def test_warnings() -> None:
                           for place in ([], ["--dir", node.data])]
                 answer = requests.get(f"http://{address}/events", {key: value}, timeout=WAIT_S)
                 expect_equal(warned + ["Sluice-Gaps" in answer.headers], [value == own] * 3, value)
+                url = f"http://{address}/gaps"
+                listed = [len(requests.get(url, {key: value, "show": show}, timeout=WAIT_S).json()[name])
+                          for show, name in (("open", "gaps"), ("runs", "runs"))]
+                expect_equal(listed, [int(value == own)] * 2, "/gaps for " + value)
 
 
 @pytest.mark.full

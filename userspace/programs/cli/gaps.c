@@ -252,7 +252,7 @@ static int ask_directory(const struct gaps_options *o, const sluice_v1_GapsReque
     if (e == 0)
         e = state_dir_gaps(log, last, true, g);
     if (e == 0)
-        e = gaps_json(ask_memory, g, request, true, 0, UINT64_MAX, ret);
+        e = gaps_json(ask_memory, g, request, NULL, true, 0, UINT64_MAX, ret);
     free(g);
     return e < 0 ? cli_error(CLI_REFUSED, "%s: %s", o->dir,
                              e == -ENOENT ? "there is no log" : tiers_strerror(e))
@@ -319,8 +319,9 @@ static int list(const struct gaps_options *o)
     if (rc == CLI_OK && o->dir == NULL)
         rc = check_node(o, request.to_ns, &is_sure);
     if (rc == CLI_OK)
-        rc = o->dir != NULL ? ask_directory(o, &request, &all)
-                            : gaps_json(ask_node, &o->common, &request, true, 0, UINT64_MAX, &all);
+        rc = o->dir != NULL
+                 ? ask_directory(o, &request, &all)
+                 : gaps_json(ask_node, &o->common, &request, NULL, true, 0, UINT64_MAX, &all);
     if (rc != CLI_OK)
         return rc < 0 ? cli_error(CLI_REFUSED, "%s", strerror(-rc)) : rc;
     rows = json_object_get(all, o->runs ? "runs" : "gaps");

@@ -20,12 +20,12 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
 /* clang-format off */
 #define QUERY_FLAGS(HEADING, ROW, TAKE) \
     HEADING("Which events:") \
-    ROW(ANY_QUERY, "symbol", "SYMBOL", FLAG_CALL_ALL(TAKE(symbol)), \
+    ROW(ANY_QUERY | GAPS, "symbol", "SYMBOL", FLAG_CALL_ALL(TAKE(symbol)), \
         "of this symbol; --symbol, --source and --type may be repeated") \
     ROW(NOT_BOOK, "symbols", "LIST", FLAG_CALL(request, symbol_list_take, .takes = SYMBOL_LISTS), \
         "of these symbols, like AAPL,MSFT") \
-    ROW(ANY_QUERY, "source", "SOURCE", FLAG_CALL_ALL(TAKE(source)), "from this source") \
-    ROW(NOT_BOOK, "type", "TYPE", FLAG_CALL_ALL(TAKE(type)), \
+    ROW(ANY_QUERY | GAPS, "source", "SOURCE", FLAG_CALL_ALL(TAKE(source)), "from this source") \
+    ROW(NOT_BOOK | GAPS, "type", "TYPE", FLAG_CALL_ALL(TAKE(type)), \
         "of this type: trade, quote, orderbook, bar, or a name or number of your own") \
     ROW(NOT_BOOK | SUBSCRIBE | GAPS, "from", "TIME", FLAG_TEXT(from), "at this time or later") \
     ROW(NOT_BOOK | SUBSCRIBE | GAPS, "to", "TIME", FLAG_TEXT(to), "before this time") \

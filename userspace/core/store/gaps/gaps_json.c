@@ -83,15 +83,17 @@ static json_t *run_json(const sluice_v1_RunEntry *e)
     const char *cause = r->is_jump ? "jump" : r->number > 1 ? "restart" : "start";
     json_t *o = JSON_MAKE(FIELDS(r, producer), MEMBER("run", r->number), MEMBER("cause", cause));
 
-    return JSON_ADD(o, MEMBER("first", sequence_json(r->lowest)),
-                    MEMBER("last", sequence_json(r->highest)), FIELDS(r, received),
-                    FIELDS(e, missing), MEMBER("open", e->gaps), MEMBER("unit", unit_json(r->unit)),
-                    MEMBER("began", time_json(r->began_ns)),
-                    MEMBER("heard", time_json(r->heard_ns)));
+    return JSON_ADD(
+        o, MEMBER("first", sequence_json(r->lowest)), MEMBER("last", sequence_json(r->highest)),
+        FIELDS(r, received), FIELDS(e, missing), MEMBER("open", e->gaps),
+        MEMBER("unit", unit_json(r->unit)), MEMBER("began", time_json(r->began_ns)),
+        MEMBER("heard", time_json(r->heard_ns)), MEMBER("from", time_json(r->earliest_ns)),
+        MEMBER("to", time_json(r->latest_ns)));
 }
 
 int gaps_json(gaps_ask_fn ask, const void *arg, const sluice_v1_GapsRequest *request,
-              bool with_accepted, uint64_t skip, uint64_t limit, json_t **ret)
+              const sluice_v1_QueryRequest *query, bool with_accepted, uint64_t skip,
+              uint64_t limit, json_t **ret)
 {
     const bool of_runs = request->kind >= sluice_v1_GapsRequest_Kind_RUNS;
     sluice_v1_GapsResponse *page = malloc(sizeof *page);
@@ -104,6 +106,9 @@ int gaps_json(gaps_ask_fn ask, const void *arg, const sluice_v1_GapsRequest *req
         e = ask(arg, &next, memset(page, 0, sizeof *page));
         for (pb_size_t i = 0; e == 0 && i < (of_runs ? page->runs_count : page->gaps_count); i++) {
             if (next.kind != request->kind && !gaps_is_accepted(&page->gaps[i]))
+                continue;
+            if (of_runs ? !gaps_run_concerns(&page->runs[i].run, query)
+                        : !gaps_entry_concerns(&page->gaps[i], query))
                 continue;
             if (skip > 0)
                 skip--;
@@ -124,6 +129,9 @@ int gaps_json(gaps_ask_fn ask, const void *arg, const sluice_v1_GapsRequest *req
     if (e == 0) {
         *ret = json_pack("{s:o, s:O, s:b}", "totals", gaps_status_json(&page->status),
                          of_runs ? "runs" : "gaps", list, "more", more);
+        if (*ret != NULL && query != NULL)
+            JSON_ADD(*ret, MEMBER("from", time_json(request->from_ns)),
+                     MEMBER("to", time_json(request->to_ns)));
         e = *ret != NULL ? 0 : -ENOMEM;
     }
     json_decref(list);

@@ -83,7 +83,13 @@ static bool stream_concerns(const char *stream, const sluice_v1_QueryRequest *qu
                                        : stream_name_concerns(stream, query);
 }
 
-/* Counts the open gaps that may lack events of a query. A producer's batch may have any event. */
+/* A producer's batch may have any event. */
+bool gaps_run_concerns(const sluice_v1_ProducerRun *run, const sluice_v1_QueryRequest *query)
+{
+    return query == NULL || run->unit == GAPS_BATCHES || stream_concerns(run->producer, query);
+}
+
+/* Counts the open gaps that may lack events of a query. */
 static uint32_t count_for_query(const struct cluster_gaps *g, const struct gaps_question *q)
 {
     const uint32_t all = gaps_during(g, q->from_ns, q->to_ns);
@@ -97,7 +103,7 @@ static uint32_t count_for_query(const struct cluster_gaps *g, const struct gaps_
         for (uint32_t i = missing_find(g, run->id, 0); missing_is_at(g, i, run->id, UINT64_MAX);
              i++)
             during += g->gap[i].is_open && is_during(&g->gap[i], q->from_ns, q->to_ns);
-        if (during > 0 && (run->unit == GAPS_BATCHES || stream_concerns(run->producer, q->query)))
+        if (during > 0 && gaps_run_concerns(run, q->query))
             n += during;
     }
     return n;
@@ -105,7 +111,7 @@ static uint32_t count_for_query(const struct cluster_gaps *g, const struct gaps_
 
 /* The gap of several streams has a star in its name, in place of their symbols or sources. Unless
  * it names a channel, it may include a broker's stream, whose events have any source. */
-static bool accepted_concerns(const sluice_v1_GapEntry *e, const sluice_v1_QueryRequest *query)
+bool gaps_entry_concerns(const sluice_v1_GapEntry *e, const sluice_v1_QueryRequest *query)
 {
     if (query == NULL || e->gap.unit == GAPS_BATCHES)
         return true;
@@ -121,7 +127,7 @@ static uint32_t count_accepted(const struct cluster_gaps *g, const struct gaps_q
 
     for (const sluice_v1_GapEntry *e = g->closed; e < g->closed + g->closed_n; e++)
         n += gaps_is_accepted(e) && is_during(&e->gap, q->from_ns, q->to_ns) &&
-             accepted_concerns(e, q->query);
+             gaps_entry_concerns(e, q->query);
     return n;
 }
 

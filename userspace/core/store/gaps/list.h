@@ -47,4 +47,8 @@ struct gaps_question {
 struct gaps_question gaps_question_of(const sluice_v1_QueryRequest *query);
 uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q);
 
+/* May the run or the gap have events of the query's sources, symbols and types? NULL: of any. */
+bool gaps_run_concerns(const sluice_v1_ProducerRun *run, const sluice_v1_QueryRequest *query);
+bool gaps_entry_concerns(const sluice_v1_GapEntry *e, const sluice_v1_QueryRequest *query);
+
 #endif

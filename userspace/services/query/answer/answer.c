@@ -330,7 +330,7 @@ static int give_and_count(struct asking *a, char error[ANSWER_ERROR_BYTES])
         asked.to_ns = a->result->bars_to_ns;
     }
     if (e >= 0 && a->from->counts_withdrawn)
-        unreplaced_count(a->from->parts, &asked, a->request, a->result);
+        unreplaced_count(a->from->parts, &asked, a->request, a->result, a->from->periods);
     return e;
 }
 

@@ -43,9 +43,10 @@ struct answer_from {
     const struct tiers_hole **hole; /* as of struct query, for all slices; NULL: there is one */
     struct query_gaps gaps;
     struct bars_setting bars_setting;
-    struct dates *dates;       /* for all slices; NULL: there is one */
-    struct standing *standing; /* the same */
-    bool counts_withdrawn;     /* for query_result.withdrawn */
+    struct dates *dates;                /* for all slices; NULL: there is one */
+    struct standing *standing;          /* the same */
+    bool counts_withdrawn;              /* for query_result.withdrawn */
+    struct unreplaced_periods *periods; /* gets the times of those events; may be NULL */
 };
 
 /* Returns 0, or a negative errno with a sentence that says why. */

@@ -108,6 +108,7 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
                                 .calendars = q->calendars,
                                 .gaps = q->gaps,
                                 .counts_withdrawn = q->counts_withdrawn && !q->has_begun,
+                                .periods = q->periods,
                                 .bars_setting = q->bars_setting,
                                 .dates = &q->dates,
                                 .standing = &q->standing,

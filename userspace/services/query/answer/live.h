@@ -39,7 +39,8 @@ struct live_query {
     struct live_get get;
     const struct calendar_set *calendars; /* as of struct answer_from */
     struct query_gaps gaps;
-    bool counts_withdrawn; /* the first slice sets end.withdrawn */
+    bool counts_withdrawn;              /* the first slice sets end.withdrawn */
+    struct unreplaced_periods *periods; /* as of struct answer_from */
     struct bars_setting bars_setting;
     sluice_v1_QueryRequest
         request;            /* the part that is not answered yet, with the rest of the limits */

@@ -30,6 +30,7 @@ struct check {
     struct query asked;      /* what the answer is made of */
     struct withdrawn before; /* the list up to w, so that an event counts for one withdrawal */
     uint64_t missing;
+    uint64_t first_ns, last_ns; /* the missing events lie within these times */
 
     struct query hidden, later; /* in the withdrawal's records, and after them */
     struct expiry hidden_expiry, later_expiry;
@@ -106,6 +107,12 @@ static int read_events(struct parts *p, const struct query *q, bool newest_first
         query_events(p, q, newest_first, 0, (struct query_place){ 0 }, each, arg, &result);
 
     return e < 0 ? e : result.late ? -ETIME : 0;
+}
+
+static void widen(struct check *c, uint64_t first_ns, uint64_t last_ns)
+{
+    c->first_ns = MIN(c->first_ns, first_ns);
+    c->last_ns = MAX(c->last_ns, last_ns);
 }
 
 static int take_time(void *time_ns, const struct event_out *event)
@@ -229,6 +236,7 @@ static int add_hidden(struct check *c)
     e = read_events(c->parts, &c->hidden, false, take_time, &c->later.from_ns)
             ?: read_events(c->parts, &c->hidden, true, take_time, &last_ns);
     c->later.to_ns = last_ns + 1;
+    widen(c, c->later.from_ns, last_ns);
     e = e ?: count_all(c->parts, &c->later, &later);
     if (e == 0 && later == 0)
         c->missing += hidden;
@@ -363,7 +371,10 @@ static int add_later_amendments(struct check *c)
             now != NULL && ((now->by.index == old->by.index && now->by.slot == old->by.slot) ||
                             (now->is_cancelled && old->is_cancelled));
 
-        c->missing += old->by_ns >= c->asked.to_ns && !is_hidden && !is_kept;
+        if (old->by_ns >= c->asked.to_ns && !is_hidden && !is_kept) {
+            c->missing++;
+            widen(c, old->time_ns, old->time_ns);
+        }
     }
     amendments_fini(&was);
     amendments_fini(&is);
@@ -425,8 +436,24 @@ static int add_range(struct check *c, const sluice_v1_QueryRequest *r)
     return e;
 }
 
+static void add_period(struct unreplaced_periods *all, const struct check *c)
+{
+    struct unreplaced_period p = { c->w->number, "", c->missing, c->first_ns, c->last_ns };
+
+    if (all->n < UNREPLACED_PERIODS_MAX) {
+        strcpy(p.source, c->w->source);
+    } else {
+        const struct unreplaced_period *last = &all->at[--all->n];
+
+        p = (struct unreplaced_period){ 0, "", p.events + last->events,
+                                        MIN(p.first_ns, last->first_ns),
+                                        MAX(p.last_ns, last->last_ns) };
+    }
+    all->at[all->n++] = p;
+}
+
 void unreplaced_count(struct parts *p, const struct query *q, const sluice_v1_QueryRequest *request,
-                      struct query_result *result)
+                      struct query_result *result, struct unreplaced_periods *periods)
 {
     const struct withdrawn *list = query_withdrawn(q);
     const struct tiers_hole *hole = NULL;
@@ -443,6 +470,7 @@ void unreplaced_count(struct parts *p, const struct query *q, const sluice_v1_Qu
         struct check c = { .parts = p, .w = &list->at[i], .asked = asked, .before = *list };
 
         c.before.n = i;
+        c.first_ns = UINT64_MAX;
         int e = add_range(&c, request);
 
         if (e == 0 && takes_later_amendments(&asked, request))
@@ -452,6 +480,8 @@ void unreplaced_count(struct parts *p, const struct query *q, const sluice_v1_Qu
         if (e != 0 || c.missing > 0)
             result->withdrawal = c.w->number;
         result->withdrawn += c.missing;
+        if (periods != NULL && c.missing > 0)
+            add_period(periods, &c);
         free(c.key);
         free(c.later_key);
         free(c.symbol);

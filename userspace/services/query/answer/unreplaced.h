@@ -11,9 +11,23 @@
 #include "proto/admin.pb.h"
 #include "query/engine/query.h"
 
-/* Sets result->withdrawn and result->withdrawal. q has the request's names, times and last record.
+#define UNREPLACED_PERIODS_MAX 32u
+
+/* When the events were that each withdrawal has taken. If there are more withdrawals, the last
+ * period takes in the rest, and has neither a number nor a source. */
+struct unreplaced_periods {
+    uint32_t n;
+    struct unreplaced_period {
+        uint32_t withdrawal;
+        char source[sizeof((sluice_v1_Withdrawal *)0)->source];
+        uint64_t events, first_ns, last_ns;
+    } at[UNREPLACED_PERIODS_MAX];
+};
+
+/* Sets result->withdrawn and result->withdrawal, and adds to `periods` unless that is NULL.
+ * q has the request's names, times and last record.
  * A withdrawal that cannot be checked is named without its events, and never fails the query. */
 void unreplaced_count(struct parts *p, const struct query *q, const sluice_v1_QueryRequest *request,
-                      struct query_result *result);
+                      struct query_result *result, struct unreplaced_periods *periods);
 
 #endif

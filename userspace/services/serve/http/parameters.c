@@ -459,6 +459,7 @@ int parameters_gaps(struct gaps_parameters *ret, const struct parameters_from *f
     int e = take_all(&r, GAPS);
 
     *ret = r.gaps;
+    ret->query = r.request;
     e = e ?: COPY(&r, "producer", ret->request.producer, r.producer)
           ?: read_times(&r, &ret->request.from_ns, &ret->request.to_ns);
     ret->assumes_zone = r.assumes_zone;

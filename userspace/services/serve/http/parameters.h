@@ -79,7 +79,8 @@ int parameters_subscribe(sluice_v1_Subscribe *ret, struct http_output *ret_outpu
 
 struct gaps_parameters {
     sluice_v1_GapsRequest request;
-    bool has_kind; /* `show` was given */
+    sluice_v1_QueryRequest query; /* only its sources, symbols and types */
+    bool has_kind;                /* `show` was given */
     uint64_t skip, limit;
     bool assumes_zone;
 };

@@ -23,6 +23,9 @@
 
 #include "base/output/byte_range.h"
 #include "base/clock.h"
+#include "base/json/json_make.h"
+#include "base/text.h"
+#include "query/answer/unreplaced.h"
 #include "query/bars/warnings.h"
 #include "query/market/book_write.h"
 #include "query/market/market.h"
@@ -41,6 +44,7 @@ struct query_stream {
     const struct admin_source *source;
     struct http_output output;
     struct live_query query;
+    struct unreplaced_periods periods;
     struct export *export;
     FILE *out; /* appends to `rows` */
     struct buffer rows;
@@ -192,6 +196,7 @@ static void make_slice(struct query_stream *q)
     q->type_name = ask->log.type_names(ask->log.arg);
     q->query.gaps = ask->gaps;
     q->query.counts_withdrawn = true;
+    q->query.periods = &q->periods;
     q->query.bars_setting = ask->bars_setting;
     if (!q->query.is_get && !q->query.request.log_order)
         parts_watch(ask->parts);
@@ -409,6 +414,30 @@ static void put_next(const struct query_stream *q, char *ret, size_t room)
         snprintf(ret, room, "\"%s\"", id);
 }
 
+/* Writes the member `withdrawals`, if there are any. */
+static void put_periods(const struct unreplaced_periods *all, struct http_connection *c)
+{
+    for (uint32_t i = 0; i < all->n; i++) {
+        const struct unreplaced_period *p = &all->at[i];
+        const char *before = i == 0 ? ",\"withdrawals\":[" : ",";
+        char from[TEXT_TIME_BYTES_MAX], to[TEXT_TIME_BYTES_MAX], text[256 + 6 * sizeof p->source];
+
+        text_time_put(from, p->first_ns);
+        text_time_put(to, p->last_ns);
+        json_t *o = JSON_MAKE(MEMBER_IF(p->withdrawal != 0, "number", p->withdrawal),
+                              MEMBER_IF(p->withdrawal != 0, "source", p->source), FIELDS(p, events),
+                              MEMBER("from", from), MEMBER("to", to));
+        const size_t bytes = json_dumpb(o, text, sizeof text, JSON_COMPACT);
+
+        assert(bytes <= sizeof text);
+        json_decref(o);
+        http_put(c, before, strlen(before));
+        http_put(c, text, bytes);
+    }
+    if (all->n > 0)
+        http_put(c, "]", 1);
+}
+
 static void finish(struct query_stream *q, struct http_connection *c)
 {
     const sluice_v1_QueryRequest *r = &q->query.request;
@@ -444,9 +473,11 @@ static void finish(struct query_stream *q, struct http_connection *c)
                  ",\"lost\":{\"firstIndex\":%" PRIu64 ",\"lastIndex\":%" PRIu64
                  ",\"events\":%" PRIu64 "}",
                  hole->first, hole->last, hole->events);
+    http_put(c, "]", 1);
+    put_periods(&q->periods, c);
     http_put(c, tail,
              (size_t)snprintf(tail, sizeof tail,
-                              "],\"next\":%s,\"complete\":%s,\"lagMs\":%s,\"lastIndex\":%" PRIu64
+                              ",\"next\":%s,\"complete\":%s,\"lagMs\":%s,\"lastIndex\":%" PRIu64
                               "%s%s%s%s%s}\n",
                               next, is_complete(q) && is_certain(q) ? "true" : "false", lag,
                               q->query.end.last_index, gaps, lost, cut, warning,
