@@ -339,7 +339,7 @@ test-clients: clients ## check the client packages, and test all four clients ag
 	@$(MAKE) -s -j$$(nproc) BUILD=release all
 	@userspace/typescript/check.sh
 	@userspace/java/check.sh
-	@SLUICE_BIN=build/release SLUICE_RELEASES=1 /usr/bin/python3 -B -m pytest -q $(or $(TESTS),tests/clients)
+	@SLUICE_BIN=build/release /usr/bin/python3 -B -m pytest -q $(or $(TESTS),tests/clients)
 
 demo: ## install what is missing, build, and show six nodes that lose a region (exit 0 only if every check passes)
 	@deploy/deps.sh build

@@ -113,12 +113,8 @@ struct cluster_common {
     _Atomic uint64_t leaderless_ns;
     /* An event with a timestamp above that is never looked up on the disk. */
     _Atomic uint64_t late_before_ns;
-    _Atomic uint32_t old_member;           /* cluster_lacking() for PEER_VERSION_FLOWS */
-    _Atomic uint32_t member_without_gaps;  /* for PEER_VERSION_GAPS */
-    _Atomic uint32_t member_without_bars;  /* for PEER_VERSION_BARS */
-    _Atomic uint32_t member_without_audit; /* and for PEER_VERSION_AUDIT */
-    _Atomic bool tracks_consecutive;       /* all members know EventBatch.consecutive */
-    struct wake *wake;                     /* the cluster thread's; cluster_start() sets it */
+    _Atomic bool tracks_consecutive; /* all members know EventBatch.consecutive */
+    struct wake *wake;               /* the cluster thread's; cluster_start() sets it */
 
     _Alignas(RING_CACHE_LINE) struct pulse pulse; /* changes in every turn */
 };
@@ -612,8 +608,7 @@ int cluster_found(struct cluster *c, const sluice_v1_Member *member, unsigned me
  * versions in peer.h and upgrade.h are for the cluster's own use. */
 
 /* Has the operator finished the upgrade that brought the formats of this version
- * (cluster/wire/peer_frame.h)? From PEER_VERSION_FINISH on, all members read them then. Cheap; any
- * thread. */
+ * (cluster/wire/peer_frame.h)? All members read them then. Cheap; any thread. */
 bool cluster_writes(const struct cluster *c, uint16_t version);
 /* Raises g->version to what a committed record shows. */
 void version_fold(sluice_v1_Genesis *g, const struct log_record *r, const void *payload);

@@ -50,8 +50,8 @@ struct node_environment {
      * a negative errno, which is final. */
     int (*send)(void *arg, const struct raft_message *m);
     /* A post, behind the messages sent before: taken now, and lost only with the connection.
-     * Returns 0, -EAGAIN: there is no connection to that node, or too much waits for it already;
-     * -EOPNOTSUPP: a late block, and that node knows none; another negative errno is final. */
+     * Returns 0, -EAGAIN: there is no connection to that node, or too much waits for it already.
+     * Another negative errno is final. */
     int (*post)(void *arg, const struct node_post *p);
     void *arg;
 };

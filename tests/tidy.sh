@@ -54,7 +54,7 @@ echo "tidy: $have lines of tests for $want lines of source"
 # Pages and comments name only files and headings that exist.
 tests/paths.py || rc=1
 
-# No decision searches one of our sentences, and the sentences that older releases search are still there.
+# No decision searches one of our sentences.
 tests/sentences.py || rc=1
 
 # Habits.

@@ -163,7 +163,7 @@ int orphan_create(struct cluster *c, uint64_t first, uint64_t last, uint64_t int
     o->own = 0;
     o->head = head;
     o->withdrawals = (struct orphan_withdrawals){ 0 };
-    if (packed_access()->ring != NULL && cluster_writes(c, PEER_VERSION_FINISH))
+    if (packed_access()->ring != NULL)
         o->head.version = ORPHAN_VERSION_ENCRYPTED;
     else if (pack_marker_exists(c->disk))
         o->head.version = ORPHAN_VERSION_PACKED;

@@ -6,8 +6,7 @@
  *   0              64                                                    desc_offset
  *   | block_header | events, zeros to a multiple of 8 | block_range[ranges] | block_desc[events] |
  *
- * A block has version 2 if it has ranges, and else version 1. Nodes before PEER_VERSION_GAPS refuse
- * version 2.
+ * A block has version 2 if it has ranges, and else version 1.
  *
  * Event bytes are the producer's, unchanged. If the producer gave no id, `1a 10` and the 16 bytes
  * of the assigned id are appended, which protobuf reads as the field. Enrichment is in header and

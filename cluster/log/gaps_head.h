@@ -12,12 +12,11 @@ enum gaps_kind {
     GAPS_RECEIVED = 1, /* the ranges count like those of a block */
     GAPS_OPEN,         /* the gaps that touch a range are open from now on */
     GAPS_ACCEPT,       /* the open ones among them are closed; producer "" and run 0 mean all */
-    GAPS_FORGET,       /* from here on they are about streams, and need PEER_VERSION_STREAMS */
+    GAPS_FORGET,       /* from here on they are about streams */
     GAPS_REPORT,
     GAPS_RECONCILED, /* reports that a failover had cut: only their ranges count */
-    /* The following kinds need PEER_VERSION_GAP_ROOM. */
-    GAPS_WIDEN,  /* has only a head: the higher limits of cluster/gaps.h apply from now on */
-    GAPS_EXPIRE, /* has one range: the records before its latest_ns are removed */
+    GAPS_WIDEN,      /* has only a head: the higher limits of cluster/gaps.h apply from now on */
+    GAPS_EXPIRE,     /* has one range: the records before its latest_ns are removed */
 };
 
 struct gaps_head {

@@ -45,21 +45,19 @@
 
 /* Entry types. BARRIER and CHANGE are the engine's, too; the others are its COMMAND. */
 enum log_type {
-    LOG_EVENTS = 1,  /* a block (cluster/log/block.h) */
-    LOG_SETTING = 2, /* sluice.v1.Setting */
-    LOG_GENESIS = 3, /* sluice.v1.Genesis */
-    LOG_SEAL = 4,    /* empty: the segment ends after this record */
-    LOG_BARRIER = 5, /* empty */
-    LOG_CHANGE = 6,  /* the engine's encoded configuration */
-    LOG_AUDIT = 7,   /* sluice.v1.Audit */
-    /* sluice.v1.PositionChanges. Nodes before PEER_VERSION_POSITIONS refuse a log that has one. */
-    LOG_POSITIONS = 8,
-    LOG_BEGINS = 9, /* sluice.v1.Begins. The same nodes refuse it. */
-    LOG_RULES = 10, /* sluice.v1.RuleEntry. The same nodes refuse it. */
-    LOG_GAPS = 11,  /* store/gaps/gaps.h. Nodes before PEER_VERSION_GAPS refuse it. */
-    /* A signed checkpoint, or a public key. Nodes before PEER_VERSION_AUDIT refuse it. */
-    LOG_SIGNED = 12,
-    LOG_TRAIL = 13, /* audit/trail/lines.h. The same nodes refuse it. */
+    LOG_EVENTS = 1,    /* a block (cluster/log/block.h) */
+    LOG_SETTING = 2,   /* sluice.v1.Setting */
+    LOG_GENESIS = 3,   /* sluice.v1.Genesis */
+    LOG_SEAL = 4,      /* empty: the segment ends after this record */
+    LOG_BARRIER = 5,   /* empty */
+    LOG_CHANGE = 6,    /* the engine's encoded configuration */
+    LOG_AUDIT = 7,     /* sluice.v1.Audit */
+    LOG_POSITIONS = 8, /* sluice.v1.PositionChanges */
+    LOG_BEGINS = 9,    /* sluice.v1.Begins */
+    LOG_RULES = 10,    /* sluice.v1.RuleEntry */
+    LOG_GAPS = 11,     /* store/gaps/gaps.h */
+    LOG_SIGNED = 12,   /* a signed checkpoint, or a public key */
+    LOG_TRAIL = 13,    /* audit/trail/lines.h */
     LOG_TYPE_END
 };
 

@@ -218,7 +218,7 @@ struct found {
     enum found_mode mode;
     sluice_v1_Member member[CLUSTER_MEMBERS_MAX]; /* as the operator has named them */
     unsigned members, open;                       /* answers that are outstanding */
-    uint32_t lowest;                              /* of their ids; 0: all are told at once */
+    uint32_t lowest;                              /* of their ids */
     enum round round;
     sluice_v1_NodeStatus status[CLUSTER_MEMBERS_MAX];
     sluice_v1_Bootstrap begin;
@@ -295,7 +295,7 @@ static bool is_offered(const struct found *f, const sluice_v1_NodeStatus *s)
     return false;
 }
 
-/* Only the node that gets the command may have a copied log, and none an earlier release. */
+/* Only the node that gets the command may have a copied log. */
 static int check_copies(struct found *f)
 {
     const bool copied = f->c->state.copied;
@@ -310,11 +310,6 @@ static int check_copies(struct found *f)
                           s->node,
                           copied ? ", too: only one can have the log that the cluster begins with"
                                  : ": run the command there, with --from");
-        /* It would not take over the settings with which a cluster begins. */
-        if (s->copies == sluice_v1_NodeStatus_Copies_UNKNOWN)
-            return REFUSE(f->sentence, -EINVAL,
-                          "the release of node %u is older than that of node %u: upgrade it first",
-                          s->node, f->c->config.node);
         if (copied && memcmp(s->cluster_id, no_id, sizeof no_id) != 0)
             return REFUSE(f->sentence, -EEXIST, "node %u already belongs to another cluster",
                           s->node);
@@ -523,9 +518,6 @@ static void found_next(struct found *f)
     if (f->result == 0 && f->round == ROUND_ASK)
         f->result = found_decide(f);
     if (f->result == 0 && f->round != ROUND_REST && !f->c->state.copied) {
-        /* An earlier release may join without a log if an offer overtakes the beginning. */
-        if (f->begin.version < PEER_VERSION_FINISH)
-            f->lowest = 0;
         f->round++;
         found_round(f);
         return;

@@ -1,11 +1,10 @@
 /*
  * compare.c - see compare.h.
  *
- * The first event is read from this node's own log, also if another node leads, because a leader of
- * an earlier release only reports that the bytes differ. A node that follows may hear of a conflict
- * before it has the entry that it is about. Then this comparison waits, and the others go on. It
- * does not wait for long, since a producer waits for its receipt: the producer is told to send the
- * event again.
+ * The first event is read from this node's own log, also if another node leads.
+ * A node that follows may hear of a conflict before it has the entry that it is about. Then this
+ * comparison waits, and the others go on. It does not wait for long, since a producer waits for its
+ * receipt: the producer is told to send the event again.
  *
  * After a forced failover another event may be at that place. Or the log has forgotten the first
  * event since, so that the other one is new when it is sent again. Then the answer is "unknown".

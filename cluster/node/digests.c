@@ -105,7 +105,7 @@ void digests_turn(struct cluster *c, uint64_t now_ns)
     c->digests_ns = now_ns + (pause_ns > 0 && pause_ns < EVERY_NS ? pause_ns : EVERY_NS);
     q.epoch = epoch_of(c);
     q.index = archived_settled(c);
-    if (read_digest(c, q.index, q.digest) < 0 || peers_lacking(c->peers, PEER_VERSION_PACKS) != 0)
+    if (read_digest(c, q.index, q.digest) < 0)
         return;
     n = consensus_members(c, member);
     for (int i = 0; i < n; i++) {

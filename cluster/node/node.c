@@ -40,7 +40,8 @@ static struct proposal *genesis_new(struct cluster *c)
     uint8_t bytes[sluice_v1_Genesis_size];
     size_t n;
 
-    /* A new cluster begins with a finished upgrade, unless it has a node of an earlier release. */
+    /* A new cluster begins with a finished upgrade, unless a node has the previous release. */
+    g.version = PEER_VERSION_MIN;
     if (c->beginning->version >= PEER_VERSION_MAX || peers_absent_or_older(c->peers) == 0)
         g.version = PEER_VERSION_MAX;
     memcpy(g.cluster_id, state_log_id(&c->state), sizeof g.cluster_id);

@@ -97,7 +97,7 @@ static void on_reply(void *arg, const struct peer_answer *answered)
         ask_end(a, node_reply_decode(&a->reply, answered));
 }
 
-/* A leader of an earlier release could not say why it does not finish an upgrade. Returns true if
+/* A leader of the previous release would answer that its own upgrade is finished. Returns true if
  * the request is refused. */
 static bool ask_refuse_early(const struct node_caller *self)
 {

@@ -16,9 +16,7 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
-#include "cluster/node/upgrade.h"
 #include "cluster/failover/orphan.h"
-#include "cluster/log/gaps_head.h"
 #include "cluster/peers/peer.h"
 #include "cluster/repair/repair.h"
 #include "cluster/failover/failover.h"
@@ -213,7 +211,8 @@ void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
         memcpy(ret->cluster_id, c->state.cluster_id, sizeof ret->cluster_id);
     if (c->log == NULL)
         return;
-    ret->writes_version = c->have_genesis ? atomic_load(&c->writes) : 0;
+    /* 0 means "not known", but the oldest logs name no version. */
+    ret->writes_version = c->have_genesis ? atomic_load(&c->writes) ?: 1 : 0;
     ret->first_index = log_first_index(c->log);
     ret->archived_first = archived_first(c);
     ret->last_index = log_last_index(c->log);
@@ -413,30 +412,13 @@ static bool decode_position_change(pb_istream_t *s, const pb_field_t *field, voi
     return pb_decode(s, sluice_v1_PositionChange_fields, &change);
 }
 
-static bool note_load(pb_istream_t *s, const pb_field_t *field, void **has_loads)
-{
-    *(bool *)*has_loads = true;
-    return pb_read(s, NULL, s->bytes_left);
-}
-
-/* The app decides about such an entry when it is committed. Nodes of earlier releases refuse a log
- * that has one, so before the first one, all members must be known to read it. With
- * is_known, a finished upgrade has shown that. */
+/* The app decides about such an entry when it is committed. */
 static void propose_for_app(const struct node_caller *to, enum log_type type, uint64_t epoch,
-                            bool is_change, bool is_known, const void *bytes, size_t n)
+                            bool is_change, const void *bytes, size_t n)
 {
-    const uint16_t lacking = is_known || to->c->engine->positions_index != 0
-                                 ? 0
-                                 : peers_lacking(to->c->peers, PEER_VERSION_POSITIONS);
-
     assert(type == LOG_POSITIONS || type == LOG_RULES);
     if (epoch != to->c->state.term >> CLUSTER_EPOCH_SHIFT)
         node_refuse(to, -EAGAIN, "a failover has begun another epoch");
-    else if (lacking != 0)
-        node_refuse(to, -EOPNOTSUPP,
-                    "node %u does not answer, or has an earlier release: the first %s of a "
-                    "cluster needs all nodes, with this release",
-                    lacking, type == LOG_RULES ? "rule" : "named subscription");
     else if (is_change ? !yield_allows_change(to->c) : !yield_allows_routine(to->c))
         node_refuse(to, -ENOSPC, "disk full: nothing was changed");
     else
@@ -446,16 +428,13 @@ static void propose_for_app(const struct node_caller *to, enum log_type type, ui
 static void do_positions(const struct node_caller *to, const void *bytes, size_t n)
 {
     pb_istream_t in = pb_istream_from_buffer(bytes, n);
-    bool has_loads = false;
-    sluice_v1_PositionChanges changes = { .changes.funcs.decode = decode_position_change,
-                                          .loads = { .funcs.decode = note_load,
-                                                     .arg = &has_loads } };
+    sluice_v1_PositionChanges changes = { .changes.funcs.decode = decode_position_change };
 
     assert(n <= sizeof(((sluice_v1_NodeRequest *)0)->body.positions.bytes));
     if (!node_leads(to))
         return;
     if (pb_decode(&in, sluice_v1_PositionChanges_fields, &changes))
-        propose_for_app(to, LOG_POSITIONS, changes.epoch, false, has_loads, bytes, n);
+        propose_for_app(to, LOG_POSITIONS, changes.epoch, false, bytes, n);
     else
         node_refuse(to, -EBADMSG, "the positions cannot be read: %s", PB_GET_ERROR(&in));
 }
@@ -472,29 +451,19 @@ static void do_rules(const struct node_caller *to, const uint8_t *bytes, size_t 
         return;
     if (n > 0 && bytes[0] == (1 << 3 | PB_WT_STRING) &&
         pb_decode_ex(&in, sluice_v1_RuleHead_fields, &head, PB_DECODE_DELIMITED))
-        propose_for_app(to, LOG_RULES, head.epoch, head.token == 0, false, bytes, n);
+        propose_for_app(to, LOG_RULES, head.epoch, head.token == 0, bytes, n);
     else
         node_refuse(to, -EBADMSG, "the entry for the rules has no head");
 }
 
-/* The app overlooks what it cannot read. Nodes ask for this only after all members were known to
- * read such an entry, so it need not wait for a member that does not answer. */
+/* The app overlooks what it cannot read. */
 static void do_gaps(const struct node_caller *to, const uint8_t *bytes, size_t n)
 {
-    struct gaps_head head = { 0 };
-
     assert(n <= sizeof(((sluice_v1_NodeRequest *)0)->body.gaps.bytes));
     if (!node_leads(to))
         return;
-    memcpy(&head, bytes, n < sizeof head ? n : sizeof head);
     if (n == 0)
         node_refuse(to, -EBADMSG, "the entry for the gaps is empty");
-    else if ((head.kind >= GAPS_FORGET && !cluster_writes(to->c, PEER_VERSION_STREAMS)) ||
-             (head.kind >= GAPS_WIDEN && !cluster_writes(to->c, PEER_VERSION_GAP_ROOM)))
-        node_refuse(to, -EOPNOTSUPP, "%s", cluster_lack(CLUSTER_UNFINISHED).text);
-    else if (peers_met_older(to->c->peers, PEER_VERSION_GAPS))
-        node_refuse(to, -EOPNOTSUPP, "node %u has an earlier release, which does not know gaps",
-                    peers_lacking(to->c->peers, PEER_VERSION_GAPS));
     else if (!yield_allows_routine(to->c))
         node_refuse(to, -ENOSPC, "disk full: nothing was changed");
     else
@@ -505,18 +474,11 @@ static void do_gaps(const struct node_caller *to, const uint8_t *bytes, size_t n
 static void do_proof_or_trail(const struct node_caller *to, enum log_type type,
                               const uint8_t *bytes, size_t n)
 {
-    const uint32_t lacking = upgrade_lacking(to->c, PEER_VERSION_AUDIT);
-
     assert(n <= sizeof(((sluice_v1_NodeRequest *)0)->body.signed_entry.bytes));
     if (!node_leads(to))
         return;
     if (n == 0)
         node_refuse(to, -EBADMSG, "the entry is empty");
-    else if (lacking != 0)
-        node_refuse(to, -EOPNOTSUPP,
-                    "%s: the first %s of a cluster needs all nodes, with this release",
-                    cluster_lack(lacking).text,
-                    type == LOG_SIGNED ? "signed checkpoint" : "entry of the audit trail");
     else if (!yield_allows_routine(to->c))
         node_refuse(to, -ENOSPC, "disk full: nothing was changed");
     else
@@ -527,25 +489,13 @@ static void do_begins(const struct node_caller *to, const sluice_v1_Begins *b)
 {
     uint8_t bytes[sluice_v1_Begins_size];
     const char *wrong;
-    uint32_t lacking;
     size_t n;
 
     if (!node_leads(to))
         return;
-    lacking =
-        to->c->engine->begins_entry != 0 ? 0 : peers_lacking(to->c->peers, PEER_VERSION_BEGINS);
-    if (lacking == 0 && b->archived != 0)
-        lacking = upgrade_lacking(to->c, PEER_VERSION_PACKS);
     wrong = begins_check(to->c, b);
     if (wrong != NULL) {
         node_refuse(to, -EINVAL, "%s", wrong);
-        return;
-    }
-    if (lacking != 0) {
-        node_refuse(to, -EOPNOTSUPP,
-                    "%s: before anything is removed from a log for the first time, all nodes must "
-                    "have this release",
-                    cluster_lack(lacking).text);
         return;
     }
     n = cluster_encode(bytes, sizeof bytes, sluice_v1_Begins_fields, b);

@@ -11,7 +11,6 @@
 
 #include "cluster/node/node.h"
 #include "cluster/node/node_call.h"
-#include "cluster/node/upgrade.h"
 #include "cluster/peers/peer.h"
 
 /* --- new nodes ----------------------------------------------------------------------------------
@@ -34,7 +33,6 @@ const char *node_newcomer(const struct cluster *c, uint32_t node, const char *pl
                           const sluice_v1_NodeStatus *s, struct member *ret)
 {
     static const uint8_t no_id[sizeof s->cluster_id];
-    static const char older[] = "its release is older than that of the cluster: upgrade it first";
     char address[sizeof((sluice_v1_Member *)0)->address];
 
     if (s->node != node)
@@ -44,19 +42,8 @@ const char *node_newcomer(const struct cluster *c, uint32_t node, const char *pl
         return "it belongs to another cluster";
     if (s->copies == sluice_v1_NodeStatus_Copies_HAS_ONE)
         return "its directory was restored, and can only begin a new cluster";
-    if (state_has_log_id(&c->state) && s->copies == sluice_v1_NodeStatus_Copies_UNKNOWN)
-        return "its release is too old for a cluster that began with a restored log";
-    /* It would refuse a log with LOG_POSITIONS, and skip settings for good. All members of this
-     * release may write those at any time, and one that has not been there lately may have. */
-    if (s->copies == sluice_v1_NodeStatus_Copies_UNKNOWN &&
-        (c->engine->positions_index != 0 || version_genesis_has_settings(&c->engine->genesis) ||
-         (c->peers != NULL && peers_lacking(c->peers, PEER_VERSION_POSITIONS) == 0)))
-        return older;
-    /* The same holds for all that came with mappings, flows and packs, and after them. */
-    for (uint16_t version = PEER_VERSION_FLOWS; version <= PEER_VERSION_MAX; version++) {
-        if (s->peer_version < version && c->peers != NULL && upgrade_lacking(c, version) == 0)
-            return older;
-    }
+    if (s->peer_version < (cluster_writes(c, PEER_VERSION_MIN) ? c->writes : PEER_VERSION_MAX))
+        return "its release is older than that of the cluster: upgrade it first";
     if (!node_address(place, s, address) || member_parse(address, ret) != NULL)
         return "the address is not HOST:PORT";
     ret->node = (uint16_t)node;
@@ -87,10 +74,6 @@ static const char *move_check(struct cluster *c, const struct member *new, const
         return NULL;
     if (new->node == c->config.node)
         return "it leads, so nobody can try its new address: run `sluice cluster transfer` first";
-    /* An earlier release that lags behind would not find the member (peer_moved.c). */
-    if (upgrade_lacking(c, PEER_VERSION_FINISH) != 0)
-        return "a member gets a new address only when all members have this release, and after "
-               "`sluice cluster upgrade finish`";
     /* A node with two addresses hears this leader by the old one. A copy hears nobody. */
     if (peers_connected_ns(c->peers, new->node) != 0 && s->leader != c->config.node)
         return "it still runs at its old address, so this is a copy: stop the copy";

@@ -103,8 +103,7 @@ bool packer_look(struct cluster *c, struct pack_policy *policy, uint8_t ret_key[
     sluice_v1_Genesis genesis = c->engine->genesis;
 
     policy->last = packable(c);
-    /* A node that replaces a dead member never meets it, and has to pack the log as it gets it. */
-    if (policy->last == 0 || peers_met_older(c->peers, PEER_VERSION_PACKS))
+    if (policy->last == 0)
         return false;
     policy->disk_fills = disk_fills(c, free_bytes);
     if (is_down(c) && (!policy->disk_fills || (!c->have_genesis && genesis_read(c, &genesis) == 0)))

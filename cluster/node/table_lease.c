@@ -48,15 +48,14 @@ static struct table_candidate *candidate_of(struct decision *d, uint16_t node)
     return spare;
 }
 
-/* T1. Before the upgrade is finished, only leaders have had a lease, and they write as in the
- * earlier release. A member that has just been removed may have a lease, too. */
+/* T1. Every member may have a lease of an earlier term, also one that has just been removed. */
 static void begin_term(struct decision *d)
 {
     *d->l = (struct table_lease){ .term = d->c->state.term };
     if (d->c->members_changed_ns != 0 && d->members > 1)
         d->l->strangers_until_ns = d->c->members_changed_ns + TABLE_LEASE_NS + MARGIN_NS;
 #ifndef PLANT_LEASE_FORGOTTEN
-    for (unsigned i = 0; cluster_writes(d->c, PEER_VERSION_TABLE_LEASE) && i < d->members; i++)
+    for (unsigned i = 0; i < d->members; i++)
         candidate_of(d, d->member[i].node)->writes_until_ns =
             d->now_ns + TABLE_LEASE_NS + MARGIN_NS;
 #endif
@@ -146,8 +145,6 @@ static uint16_t choose(struct decision *d)
 
     if (self->place == 0)
         return 0;
-    if (!cluster_writes(d->c, PEER_VERSION_TABLE_LEASE))
-        return self->node;
     if (self->risk_origin > origin)
         return choose_follower(d, origin, false) ?: choose_follower(d, origin, true);
     if (!self->has_seen || d->now_ns < l->kept_until_ns || rebuilds)

@@ -14,9 +14,9 @@
 
 #include "cluster/core.h"
 
-/* Reads the file, or writes the first one. The node's state must be known. */
+/* Reads the file. The node's state must be known. */
 void upgrade_open(struct cluster *c);
-/* Keeps the file up to date, and tells the workers which events they may take. */
+/* Keeps the file up to date, and tells the workers what all members know. */
 void upgrade_turn(struct cluster *c);
 /* As cluster_lacking(). */
 uint32_t upgrade_lacking(const struct cluster *c, uint16_t version);

@@ -7,18 +7,14 @@
 #include <assert.h>
 #include <arpa/inet.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/file.h"
 #include "base/text_fault.h"
 #include "cluster/wire/member.h"
-#include "cluster/wire/peer_fetch.h"
-#include "cluster/wire/peer_forward.h"
 #include "cluster/peers/peer_internal.h"
 #include "cluster/repair/readback.h"
 #include "cluster/repair/repair.h"
@@ -26,13 +22,11 @@
 
 #define ACCEPTS_MAX     16u /* in one turn */
 #define ACCEPT_PAUSE_NS (100 * NS_PER_MS)
-/* In the data directory. Its one byte is a version, and an empty one means PEER_VERSION_BEGINS. */
-#define UPGRADED_NAME "upgraded"
 
 /* After a finished upgrade, the cluster has no member of an earlier release. */
 static uint16_t version_of_members(const struct cluster *c)
 {
-    return cluster_writes(c, PEER_VERSION_FINISH) ? atomic_load(&c->writes) : PEER_VERSION_MIN;
+    return cluster_writes(c, PEER_VERSION_MIN) ? atomic_load(&c->writes) : PEER_VERSION_MIN;
 }
 
 struct handshake_self peers_self(const struct peers *p, bool for_call)
@@ -80,23 +74,11 @@ uint64_t peers_connected_ns(const struct peers *p, uint16_t node)
 
 /* --- versions --------------------------------------------------------------------------------- */
 
-/* Does the log show that all members speak PEER_VERSION_BEGINS? A cluster with such a genesis, or
- * such an entry, takes no node of an earlier release. */
-static bool log_shows_upgrade(const struct engine *g)
-{
-    return version_genesis_has_settings(&g->genesis) || g->positions_index != 0 ||
-           g->begins_entry != 0;
-}
-
 static uint16_t member_version(const struct peers *p, const struct peer_out *o)
 {
     if (o == NULL || !o->member)
         return PEER_VERSION_MAX;
-    if (o->version != 0)
-        return o->version;
-    if (cluster_writes(p->c, PEER_VERSION_FINISH))
-        return version_of_members(p->c);
-    return p->upgraded == 0 && log_shows_upgrade(p->c->engine) ? PEER_VERSION_BEGINS : p->upgraded;
+    return o->version ?: version_of_members(p->c);
 }
 
 uint16_t peers_lacking(const struct peers *p, uint16_t version)
@@ -118,61 +100,6 @@ uint16_t peers_absent_or_older(const struct peers *p)
             return o->known.node;
     }
     return 0;
-}
-
-uint16_t peers_noted(const struct peers *p) { return p != NULL ? p->upgraded : PEER_VERSION_MAX; }
-
-bool peers_met_older(const struct peers *p, uint16_t version)
-{
-    for (unsigned i = 0; p != NULL && i < PEER_OUT_MAX; i++) {
-        if (member_version(p, p->out[i]) < version && p->out[i]->version != 0)
-            return true;
-    }
-    return false;
-}
-
-static bool upgraded_path(const struct peers *p, char ret[PATH_MAX])
-{
-    return snprintf(ret, PATH_MAX, "%s/" UPGRADED_NAME, p->c->config.dir) < PATH_MAX;
-}
-
-static uint16_t upgraded_read(const struct peers *p)
-{
-    char path[PATH_MAX];
-    uint8_t version = PEER_VERSION_BEGINS;
-
-    return upgraded_path(p, path) && file_load(AT_FDCWD, path, &version, 1) >= 0 ? version : 0;
-}
-
-/* A cluster must be able to free its disks, and to take all kinds of events, while a member is
- * dead, too. So each node notes the lowest version that it has seen among the members, and lowers
- * it when it sees one that has gone back. An entry of the log would close that way back. Without
- * the file, the node only has to see all members again, so errors are ignored. */
-static void peers_note_upgrade(struct peers *p)
-{
-    char path[PATH_MAX];
-    uint8_t lowest = PEER_VERSION_MAX;
-    int fd;
-
-    /* Until the node has caught up, its log may not name all members. */
-    if (!p->c->raft_open || lag_ms(p->c) == UINT64_MAX)
-        return;
-    for (unsigned i = 0; i < PEER_OUT_MAX; i++) {
-        const uint16_t version = member_version(p, p->out[i]);
-
-        lowest = version < lowest ? (uint8_t)version : lowest;
-    }
-    if (lowest < PEER_VERSION_BEGINS)
-        lowest = 0;
-    if (lowest == p->upgraded || !upgraded_path(p, path))
-        return;
-    p->upgraded = lowest;
-    if (lowest == 0) {
-        (void)unlink(path);
-    } else if ((fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600)) >= 0) {
-        (void)!write(fd, &lowest, 1);
-        close(fd);
-    }
 }
 
 /* --- who there is -------------------------------------------------------------------------------
@@ -423,7 +350,6 @@ int peers_open(struct peers **ret, struct cluster *c, uv_loop_t *loop,
     if (p == NULL)
         return -ENOMEM;
     p->c = c;
-    p->upgraded = upgraded_read(p);
     p->handler = handler;
     p->loop = loop;
     p->fd = -1;
@@ -529,63 +455,19 @@ int peers_send(void *arg, const struct raft_message *m)
     return 0;
 }
 
-/* A post as builds before this one know it. */
-struct plain_post {
-    struct node_post post;
-    struct iovec iov[PEER_FORWARD_IOVS];
-    uint8_t fetch[PEER_FETCH_BYTES];
-    struct peer_forward forward;
-};
-
-static const struct node_post *peers_plain(uint16_t version, const struct node_post *post,
-                                           struct plain_post *plain)
-{
-    plain->post = *post;
-    plain->post.iov = plain->iov;
-    if (post->type == PEER_FETCH && version < PEER_VERSION_RECOVER) {
-        peer_fetch_plain(plain->fetch, post->iov->iov_base);
-        plain->iov[0] = (struct iovec){ plain->fetch, sizeof plain->fetch };
-        return &plain->post;
-    }
-    if (post->type == PEER_FORWARD && version < PEER_VERSION_FENCE) {
-        assert(post->iovs == PEER_FORWARD_IOVS && post->iov->iov_len == sizeof plain->forward);
-        memcpy(plain->iov, post->iov, sizeof plain->iov);
-        memcpy(&plain->forward, post->iov->iov_base, sizeof plain->forward);
-        if (version < PEER_VERSION_CONFIRMED)
-            plain->forward.place = 0;
-        plain->post.iovs--; /* the fence */
-        plain->iov[0].iov_base = &plain->forward;
-        return &plain->post;
-    }
-    return post;
-}
-
 int peers_post(void *arg, const struct node_post *post)
 {
     struct peers *p = arg;
     struct peer_out *o = peers_out(p, post->to);
-    const bool is_late =
-        post->type == PEER_FORWARD &&
-        ((const struct peer_forward *)post->iov->iov_base)->place == PEER_PLACE_LATE;
     size_t n = PEER_HEADER_BYTES;
-    struct plain_post plain;
     uint8_t *frame;
 
-    if (o != NULL)
-        post = peers_plain(o->version, post, &plain);
     for (unsigned i = 0; i < post->iovs; i++)
         n += post->iov[i].iov_len;
     assert(n > PEER_HEADER_BYTES && n <= PEER_HEADER_BYTES + PEER_POST_MAX);
     assert(post->type >= PEER_POST_FIRST && post->to != p->c->config.node);
     if (o == NULL || o->state != OUT_UP || o->bytes + n > PEER_QUEUE_BYTES_MAX)
         return -EAGAIN;
-    if (is_late && o->version < PEER_VERSION_CONFIRMED)
-        return -EOPNOTSUPP;
-    if ((post->type == PEER_REGION && o->version < PEER_VERSION_REGION) ||
-        (post->type == PEER_RECOVER && o->version < PEER_VERSION_RECOVER) ||
-        (post->type == PEER_CONFIRMED && o->version < PEER_VERSION_CONFIRMED) ||
-        (post->type == PEER_BASE && o->version < PEER_VERSION_BEGINS))
-        return -EAGAIN; /* for as long as it is of that version, it knows nothing of these */
     frame = malloc(n);
     if (frame == NULL)
         return -EAGAIN;
@@ -684,7 +566,6 @@ int peers_turn(struct peers *p, uint64_t now_ns)
     }
     peers_read_readback(p, now_ns);
     call_turn(p, now_ns);
-    peers_note_upgrade(p);
     peers_tidy(p);
     return done;
 }

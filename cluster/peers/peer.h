@@ -92,17 +92,11 @@ uint64_t peers_connected_ns(const struct peers *p, uint16_t node);
 /* Since when that node has been dialled without success (monotonic); 0: it is connected. */
 uint64_t peers_down_ns(const struct peers *p, uint16_t node);
 
-/* A member that is not known to speak this version: it is of an earlier release, or was not there
- * since this node started. From PEER_VERSION_BEGINS on, the version that all speak is remembered
- * across restarts.
- * 0: all speak it. p may be NULL. */
+/* A member that is not known to speak this version: it is of the previous release, or was not there
+ * since this node started. 0: all speak it. p may be NULL. */
 uint16_t peers_lacking(const struct peers *p, uint16_t version);
 /* A member that is not connected now, or has an earlier release; 0: there is none. */
 uint16_t peers_absent_or_older(const struct peers *p);
-/* The lowest version among the members, as this node has last noted it; 0: it has no such note. */
-uint16_t peers_noted(const struct peers *p);
-/* As peers_lacking(), but only members count that this process has met. */
-bool peers_met_older(const struct peers *p, uint16_t version);
 
 /* The node's log was closed and opened again: its members may be others. p may be NULL. */
 void peers_reopened(struct peers *p);

@@ -46,10 +46,7 @@ struct far {
     struct far_job job[FAR_JOBS];
 };
 
-bool far_is(const struct peer_out *o)
-{
-    return o->known.region != o->p->c->config.region && o->version >= PEER_VERSION_REGION;
-}
+bool far_is(const struct peer_out *o) { return o->known.region != o->p->c->config.region; }
 
 static struct far *far_new(struct peers *p)
 {

@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <sodium.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -223,6 +224,16 @@ static void in_locate(const struct peer_in *in, struct hello *h)
                  from, port);
 }
 
+/* An older member may write what the previous release no longer does, such as a table without a
+ * lease. A node's lowest version shows how far it has seen upgrades finished. Either of the two may
+ * lag behind, so it is enough that one of them has seen the previous upgrade end. */
+static bool needs_stopped_upgrade(const struct cluster *c, const struct hello *h)
+{
+    return h->version_min < PEER_VERSION_MIN && h->version_max < PEER_VERSION_MAX &&
+           !sodium_is_zero(h->cluster_id, sizeof h->cluster_id) &&
+           !cluster_writes(c, PEER_VERSION_MIN);
+}
+
 /* Returns false when in is gone. */
 static bool in_hello(struct peer_in *in, const struct peer_frame *f)
 {
@@ -246,6 +257,14 @@ static bool in_hello(struct peer_in *in, const struct peer_frame *f)
     in_locate(in, &h);
     self = peers_self(in->p, sodium_is_zero(h.cluster_id, sizeof h.cluster_id));
     notes = handshake_check(&self, in_known(in, &h, &stranger), &h, &refusal);
+    if ((notes >= 0 || refusal.code == REFUSAL_VERSION) && needs_stopped_upgrade(c, &h)) {
+        notes = -EACCES;
+        refusal = (struct refusal){ .code = REFUSAL_VERSION };
+        snprintf(refusal.sentence, sizeof refusal.sentence,
+                 "node %u has not finished an upgrade to 0.8, so it cannot run beside node %u: "
+                 "stop all nodes and start them with the new release, or take node %u back",
+                 h.node, self.node, self.node);
+    }
     if (notes < 0) {
         in_refuse(in, &refusal);
         return false;

@@ -240,11 +240,10 @@ struct peers {
     struct far *far;                           /* NULL until this node leads one */
     uint64_t seen_committed, seen_uncommitted; /* of the configuration that out[] is of */
     bool seen_closed;
-    uint16_t upgraded; /* the version in the file UPGRADED_NAME; 0: there is none */
-    int final;         /* an error that came up in a callback */
+    int final; /* an error that came up in a callback */
 };
 
-/* A connection for a call may be to a node of any release. */
+/* A connection for a call may be to a node of the previous release. */
 struct handshake_self peers_self(const struct peers *p, bool for_call);
 struct peer_out *peers_out(const struct peers *p, uint16_t node); /* member or introduced */
 /* A node that we did not know of can be dialled at this address. */

@@ -106,7 +106,7 @@ void archived_tell(struct cluster *c, struct cluster_tiers *ret)
     ret->open = !c->repairing && !c->fenced && !c->state.copied && c->have_genesis;
     ret->epoch = c->state.term >> CLUSTER_EPOCH_SHIFT;
     ret->base = c->config.log.base.index;
-    ret->settled = cluster_writes(c, PEER_VERSION_PACKS) ? archived_settled(c) : 0;
+    ret->settled = archived_settled(c);
     ret->archived = c->engine->begins.archived;
     ret->lost = c->engine->begins.lost;
     ret->losses = c->engine->begins.losses;

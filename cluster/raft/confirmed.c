@@ -83,7 +83,7 @@ int confirmed_check(struct cluster *c, const struct raft_message *m)
 
 #define LOST_MS 5000u /* much longer than it takes to tell a node, and for that to mend its log */
 
-/* One of an older build, which knows nothing of this. */
+/* One that was told, and still lacks the entries. */
 uint16_t confirmed_lost_node(const struct cluster *c)
 {
     const uint64_t now_ms = node_now_ns(c) / NS_PER_MS;

@@ -302,8 +302,6 @@ int app_roll_back(struct cluster *c, uint64_t last);
 /* version.c */
 void version_raise(struct cluster *c, uint32_t version);
 void version_take(struct cluster *c); /* from the state that is applied */
-/* Has a release after 0.1 written this genesis? Release 0.1 would skip its settings. */
-bool version_genesis_has_settings(const sluice_v1_Genesis *g);
 
 /* fold.c: takes the list of joining nodes from an entry that has one. Any thread. */
 void fold_joining(sluice_v1_Joinings *list, const struct log_record *r, const void *payload);
@@ -475,7 +473,7 @@ int confirmed_told(struct cluster *c, uint16_t from, const void *body, size_t by
 int confirmed_turn(struct cluster *c, uint64_t now_ns);
 void confirmed_started(struct cluster *c); /* the engine is */
 bool confirmed_may_vote(const struct cluster *c);
-/* A node that lacks what it had confirmed to this leader, and cannot be told; 0: there is none. */
+/* A node that lacks what it had confirmed to this leader, and stays so; 0: there is none. */
 uint16_t confirmed_lost_node(const struct cluster *c);
 
 /* region.c */

@@ -210,18 +210,12 @@ static uint64_t due_ns(const struct cluster *c, const struct block *b, uint16_t 
     return f->due_ns;
 }
 
-/* Is it sent whenever it is due, whatever becomes of the others? */
-static bool goes_alone(const struct cluster *c, const struct block *b)
-{
-    return b->late && c->engine->forward.plain_term != c->state.term;
-}
-
 /* All that wait in the row are to be sent again. */
 static void rewind_all(struct cluster *c)
 {
     c->engine->forward.anew = true;
     for (struct block *b = c->engine->answers; b != NULL; b = b->next) {
-        if (forward_waits(b) && !goes_alone(c, b))
+        if (forward_waits(b) && !b->late)
             b->forward.to = 0;
     }
 }
@@ -233,7 +227,7 @@ static void rewind_lost(struct cluster *c, uint16_t leader, uint64_t now_ns)
     bool lost = false;
 
     for (const struct block *b = c->engine->answers; b != NULL; b = b->next) {
-        if (!forward_waits(b) || b->forward.to == 0 || goes_alone(c, b))
+        if (!forward_waits(b) || b->forward.to == 0 || b->late)
             continue;
         sent++;
         lost = lost || now_ns >= due_ns(c, b, leader);
@@ -254,7 +248,7 @@ void forward_lost(struct cluster *c, uint16_t node)
 
 static int send_block(struct cluster *c, struct block *b, uint16_t leader, uint64_t now_ns)
 {
-    const bool alone = goes_alone(c, b);
+    const bool alone = b->late;
     struct peer_forward head;
     struct iovec iov[PEER_FORWARD_IOVS];
     const struct node_post post = {
@@ -271,10 +265,6 @@ static int send_block(struct cluster *c, struct block *b, uint16_t leader, uint6
     if (alone)
         head.place = PEER_PLACE_LATE;
     e = c->environment.post(c->environment.arg, &post);
-    if (e == -EOPNOTSUPP && alone) {
-        c->engine->forward.plain_term = c->state.term;
-        return 0;
-    }
     if (e == -EAGAIN) {
         c->engine->forward.blocked_ns = now_ns + AGAIN_MS_MIN * NS_PER_MS;
         return 0;
@@ -336,7 +326,7 @@ static int send_waiting(struct cluster *c, uint64_t now_ns)
             done++;
             continue;
         }
-        if (goes_alone(c, b)) {
+        if (b->late) {
             e = send_alone(c, b, leader, now_ns);
         } else {
             /* There may be more than fit: what was cut when another took the lead. */
@@ -536,7 +526,7 @@ int forward_receive_answer(struct cluster *c, uint16_t from, const void *body, s
     } else if (from == b->forward.to) {
         b->forward.sent_ns = 0;
         b->forward.due_ns = node_now_ns(c) + b->forward.delay_ms * NS_PER_MS;
-        if (!goes_alone(c, b)) {
+        if (!b->late) {
             rewind_all(c);
             c->engine->forward.blocked_ns = b->forward.due_ns;
         }
@@ -590,7 +580,7 @@ uint64_t forward_deadline_ns(const struct cluster *c, uint64_t now_ns)
         due = give_up_ns(c, b);
         if (due < at)
             at = due;
-        alone = goes_alone(c, b);
+        alone = b->late;
         if (alone ? to == 0 : leader == 0 || place++ >= CLUSTER_FORWARD_WINDOW)
             continue;
         due = due_ns(c, b, to);

@@ -17,7 +17,6 @@ struct forward {
     uint64_t process, last_id;
     unsigned waiting;     /* blocks among the answers that nobody has decided about yet */
     unsigned late;        /* late ones of those */
-    uint64_t plain_term;  /* whose leader knows no late blocks: they go in the row of the others */
     uint64_t blocked_ns;  /* until then nothing is sent: no connection, or it was not taken */
     uint64_t crossed_ns;  /* the blocks that were sent before this time have left the link */
     uint64_t progress_ns; /* when the leader last decided about a block of a backlog */

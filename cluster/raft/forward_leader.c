@@ -104,10 +104,9 @@ static int post_again(struct cluster *c, uint16_t to, const struct peer_forward 
     return e == -EAGAIN ? 0 : e;
 }
 
-/* A node of release 0.3 does not know PEER_OVERLOADED. It asks again until it gives up. */
-static enum peer_outcome outcome_of_refusal(const struct cluster *c, uint32_t reason)
+static enum peer_outcome outcome_of_refusal(uint32_t reason)
 {
-    if (reason == sluice_v1_Reason_OVERLOADED && cluster_writes(c, PEER_VERSION_FINISH))
+    if (reason == sluice_v1_Reason_OVERLOADED)
         return PEER_OVERLOADED;
     if (reason == sluice_v1_Reason_TRADES_UNCHECKED)
         return PEER_UNCHECKED;
@@ -125,10 +124,7 @@ static int room_answer(struct cluster *c, struct room *room)
 
     assert(room->state == ROOM_ANSWERED && b->events > 0);
     if (b->refuse_reason != 0) {
-        h.outcome = outcome_of_refusal(c, b->refuse_reason);
-    } else if (!cluster_writes(c, PEER_VERSION_FINISH) &&
-               memchr(b->verdict, VERDICT_REFUSED, b->events) != NULL) {
-        h.outcome = PEER_AGAIN; /* release 0.3 knows no refusal of single events */
+        h.outcome = outcome_of_refusal(b->refuse_reason);
     } else {
         assert(b->exceptions == b->events - b->accepted);
         h.index = b->index;

@@ -488,21 +488,6 @@ int propose_collect(struct cluster *c, uint64_t now_ns)
     return returned + taken + collect_released(c, now_ns);
 }
 
-/* Until an upgrade is finished, a follower can only be told that none of its block was taken. So
- * if one event is refused, the others must not be stored either. */
-static bool takes_back_whole(struct cluster *c, struct block *b, uint32_t admitted)
-{
-    if (admitted == b->events || b->worker != FORWARDED_WORKER ||
-        cluster_writes(c, PEER_VERSION_FINISH) ||
-        memchr(b->verdict, VERDICT_REFUSED, b->events) == NULL)
-        return false;
-    b->index = log_last_index(c->log) + 1;
-    b->accepted = admitted;
-    c->app.withdraw(c->app.arg, b);
-    c->app.cut(c->app.arg, b->index);
-    return true;
-}
-
 int propose_block(struct cluster *c, struct block *b)
 {
     int64_t left;
@@ -546,7 +531,7 @@ int propose_block(struct cluster *c, struct block *b)
         aside_look_up(c, b);
         return PROPOSE_ASIDE;
     }
-    if (left == -EREMOTEIO || (left > 0 && takes_back_whole(c, b, (uint32_t)left))) {
+    if (left == -EREMOTEIO) {
         propose_refuse(b, sluice_v1_Reason_OVERLOADED);
         forward_refused(c, b);
         return 1;

@@ -3,7 +3,7 @@
  *
  * A new cluster names the version in its genesis, and `sluice cluster upgrade finish` raises it
  * with an entry. The state keeps it in its copy of the genesis, so checkpoints and bases have it.
- * Release 0.3 and earlier ones named no version. Their logs show it by the entries that they have.
+ * Logs of release 0.3 and before name no version, so their entries show it.
  *
  * Thread: the node's, except the functions of cluster.h.
  */
@@ -12,6 +12,8 @@
 #include <stdio.h>
 
 #include "cluster/raft/consensus.h"
+
+#define VERSION_OF_0_3 10u
 
 void version_raise(struct cluster *c, uint32_t version)
 {
@@ -24,7 +26,7 @@ void version_raise(struct cluster *c, uint32_t version)
 bool cluster_writes(const struct cluster *c, uint16_t version)
 {
     assert(version <= PEER_VERSION_MAX);
-    return version <= PEER_VERSION_UNASKED || version <= atomic_load(&c->writes);
+    return version <= atomic_load(&c->writes);
 }
 
 struct cluster_lack cluster_lack(uint32_t lacking)
@@ -38,19 +40,7 @@ struct cluster_lack cluster_lack(uint32_t lacking)
     return ret;
 }
 
-bool version_genesis_has_settings(const sluice_v1_Genesis *g)
-{
-    return g->retention_days != 0 || g->packs;
-}
-
-void version_take(struct cluster *c)
-{
-    const struct engine *g = c->engine;
-
-    version_raise(c, g->genesis.version);
-    if (g->genesis.packs || g->genesis.tree || g->begins.archived > 0)
-        version_raise(c, PEER_VERSION_AUDIT);
-}
+void version_take(struct cluster *c) { version_raise(c, c->engine->genesis.version); }
 
 void version_fold(sluice_v1_Genesis *g, const struct log_record *r, const void *payload)
 {
@@ -59,7 +49,7 @@ void version_fold(sluice_v1_Genesis *g, const struct log_record *r, const void *
     uint32_t version = 0;
 
     if (r->type == LOG_GAPS || r->type == LOG_SIGNED || r->type == LOG_TRAIL)
-        version = PEER_VERSION_AUDIT;
+        version = VERSION_OF_0_3;
     else if (r->type == LOG_AUDIT &&
              pb_decode_ex(&in, sluice_v1_Audit_fields, &audit, PB_DECODE_NULLTERMINATED))
         version = audit.finishes;

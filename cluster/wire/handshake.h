@@ -28,8 +28,7 @@
  * it learns its cluster, and no other messages. `address` is where the dialler itself can be
  * reached, HOST:PORT, because a node that lags behind may not know it from its own log yet.
  *
- * A node whose clock is far off is refused. It would judge the timestamps of events wrongly, and as
- * a leader of an earlier release it would date the log's entries by that clock.
+ * A node whose clock is far off is refused. It would judge the timestamps of events wrongly.
  *
  * `process` is random, drawn once in a node's process life, and `connection` grows with each dial
  * in it: what still arrives on an older connection of the same process, or on one of another

@@ -41,15 +41,6 @@ void peer_fetch_put(uint8_t buf[PEER_FETCH_BYTES], const struct peer_fetch *m)
     memcpy(buf, &w, sizeof w);
 }
 
-void peer_fetch_plain(uint8_t buf[PEER_FETCH_BYTES], const void *body)
-{
-    struct wire_fetch w;
-
-    memcpy(&w, body, sizeof w);
-    w.more &= 1;
-    memcpy(buf, &w, sizeof w);
-}
-
 const char *peer_fetch_get(struct peer_fetch *ret, const void *body, size_t bytes)
 {
     const struct wire_fetch *w = body;

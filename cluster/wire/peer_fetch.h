@@ -32,7 +32,7 @@ _Static_assert(PEER_FETCHED_BYTES + PEER_ENTRY_BYTES + PEER_PAYLOAD_MAX <= PEER_
                "one entry always fits");
 
 enum peer_fetch_coding {
-    FETCH_PLAIN, /* all that a node knows before PEER_VERSION_RECOVER */
+    FETCH_PLAIN,
     FETCH_ZSTD,
     FETCH_LEAN,
 };
@@ -49,8 +49,6 @@ struct peer_fetch {
 
 /* buf is aligned to 8. */
 void peer_fetch_put(uint8_t buf[PEER_FETCH_BYTES], const struct peer_fetch *m);
-/* For a node before PEER_VERSION_RECOVER: without what that does not know. */
-void peer_fetch_plain(uint8_t buf[PEER_FETCH_BYTES], const void *body);
 /* body is aligned to 8, here and below. */
 const char *peer_fetch_get(struct peer_fetch *ret, const void *body, size_t bytes);
 

@@ -16,11 +16,10 @@
  * The payload is a block as log/block.h draws it, as its worker has sealed it. `process` is a
  * random number of the sender's process and `id` grows in it, so no two blocks are taken for each
  * other. `place` counts the sendings, so that the leader takes none before the one in front of it.
- * With PEER_PLACE_FIRST it is the oldest block that waits, and the count begins there. Builds
- * before PEER_VERSION_CONFIRMED send 0, and want 0. PEER_PLACE_LATE says that the block has late
- * events alone, and no place among the others. Exceptions come by position, which is in the
- * block's original order; every event without one is committed, in the slots from 0 on. Numbers are
- * little-endian; what is zero is checked.
+ * With PEER_PLACE_FIRST it is the oldest block that waits, and the count begins there.
+ * PEER_PLACE_LATE says that the block has late events alone, and no place among the others.
+ * Exceptions come by position, which is in the block's original order; every event without one is
+ * committed, in the slots from 0 on. Numbers are little-endian; what is zero is checked.
  *
  * Nothing here allocates or does I/O; any thread.
  */
@@ -55,7 +54,7 @@ enum peer_outcome {
     PEER_DECIDED = 1,    /* committed, but for the exceptions */
     PEER_AGAIN = 2,      /* not taken, or cut again: by whoever leads, later */
     PEER_DISK_FULL = 3,  /* refused */
-    PEER_OVERLOADED = 4, /* refused: the archive cannot be asked; from PEER_VERSION_FINISH on */
+    PEER_OVERLOADED = 4, /* refused: the archive cannot be asked */
     PEER_UNCHECKED = 5,  /* refused for its fence */
     PEER_OUTCOME_END
 };

@@ -30,40 +30,18 @@
 
 #include "cluster/log/log.h"
 
-#define PEER_MAGIC       0x50434c53u /* "SLCP" */
-#define PEER_VERSION_MIN 1u
+#define PEER_MAGIC 0x50434c53u /* "SLCP" */
+
+#define PEER_VERSION_MIN 15u /* release 0.8, the only one that may run beside this one */
 #ifdef PLANT_NEXT_VERSION /* no bug: a build that knows one more, for rolling upgrades in tests */
 #define PEER_VERSION_MAX 17u
 #else
 #define PEER_VERSION_MAX 16u
 #endif
-#define PEER_VERSION_REGION      2u /* knows REGION */
-#define PEER_VERSION_RECOVER     3u /* knows RECOVER */
-#define PEER_VERSION_CONFIRMED   4u /* knows CONFIRMED, the place of a FORWARD, and late ones */
-#define PEER_VERSION_POSITIONS   5u /* knows LOG_POSITIONS and LOG_RULES */
-#define PEER_VERSION_BEGINS      5u /* knows LOG_BEGINS */
-#define PEER_VERSION_RISK        5u /* knows the settings risk.* */
-#define PEER_VERSION_LOGINS      6u /* knows the keys creds, nkey and ehlo of rules' targets */
-#define PEER_VERSION_FLOWS       7u /* knows flows, mappings, and events with further members */
-#define PEER_VERSION_PACKS       7u /* knows packs, and the entries of the archive */
-#define PEER_VERSION_GAPS        8u /* knows blocks with ranges, LOG_GAPS and the settings gaps.* */
-#define PEER_VERSION_BARS        9u /* knows bars, cancels, corrections, and event_bounds.h */
-#define PEER_VERSION_AUDIT       10u /* knows LOG_SIGNED, and all else of `sluice audit` */
-#define PEER_VERSION_FINISH      11u /* release 0.4: knows `sluice cluster upgrade finish` */
-#define PEER_VERSION_STREAMS     11u /* knows the reports of collectors in a LOG_GAPS */
-#define PEER_VERSION_FENCE       11u /* knows the fence of a FORWARD */
-#define PEER_VERSION_WITHDRAW    12u /* knows the settings withdrawn.*, and the reason WITHDRAWN */
-#define PEER_VERSION_GAP_ROOM    13u /* knows GAPS_WIDEN and GAPS_EXPIRE */
-#define PEER_VERSION_NARROW      13u /* knows withdrawals with a scope */
-#define PEER_VERSION_EDGE        14u /* release 0.7: takes over the sockets that systemd has kept */
-#define PEER_VERSION_GROUPS      14u /* knows consumer groups in a LOG_POSITIONS */
-#define PEER_VERSION_LONG_LIST   14u /* knows more than WITHDRAWN_OLD_MAX withdrawals */
-#define PEER_VERSION_REOPEN      15u /* release 0.8: knows ranges that reopen a gap */
-#define PEER_VERSION_TABLE_LEASE 15u /* writes the table only with a lease */
-#define PEER_VERSION_SKIPS       15u /* knows skips, failures and members' names in groups */
-#define PEER_VERSION_DEFAULTS    16u /* release 0.9: knows its settings, entries and messages */
-/* Formats up to this version, that of release 0.2, need no finished upgrade. */
-#define PEER_VERSION_UNASKED 5u
+#define PEER_VERSION_DEFAULTS 16u /* release 0.9: knows its settings, entries and messages */
+/* Release 0.7: knows spills, run ids, and sockets that systemd has kept. A node uses these without
+ * a leader, but only once its log shows this version. So a refused node can go back. */
+#define PEER_VERSION_EDGE 14u
 
 #define PEER_HEADER_BYTES            32u
 #define PEER_ENTRIES_MAX             64u                  /* in one message */

@@ -7,12 +7,11 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-import releases
 from adapters import RETRY_FOREVER, Adapter
 from group_rig import Member
 from programs_rig import Program, Programs, addresses, expect_next, fails, ids, place_of, read, serials, single_node
 from sluice_cluster import Cluster, Pki
-from sluice_node import BIN, WAIT_S, Node, field, stored, trade, wait_until
+from sluice_node import WAIT_S, Node, field, stored, trade, wait_until
 from tcp_relay import Relay
 
 WINDOW_EVENTS = 1000
@@ -27,12 +26,9 @@ def node() -> Iterator[Node]:
 
 
 @pytest.fixture
-def three(request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    """Node 1 leads. The parameter "0.4" selects that release."""
-    binaries = releases.earlier("0.4") if getattr(request, "param", "") == "0.4" else BIN
+def three() -> Iterator[Cluster]:
+    """Node 1 leads."""
     cluster = Cluster("three%d" % next(serials))
-    for member in cluster:
-        member.binaries = binaries
     cluster.start()
     cluster.init()
     cluster.healthy()
@@ -55,19 +51,9 @@ def connect_to_first(p: Program, cluster: Cluster, name: str | None) -> Relay:
     return first
 
 
-@pytest.mark.parametrize("three", ["0.4"], indirect=True)
-def test_a_killed_leader(programs: Programs, three: Cluster) -> None:
-    """test_deployed.py kills a leader of the current release."""
-    options = {"addresses": addresses(*three)}
-    programs.run_through(lambda: three.leader().kill(), three.leader, options, options)
-
-
-@pytest.mark.parametrize("three", ["current", "0.4"], indirect=True)
 def test_clients_leave_a_vanished_node(programs: Programs, three: Cluster) -> None:
-    """Without heartbeats, a consumer depends on TCP keepalive, which an Ack in flight would suspend. The consumer of
-    release 0.4 therefore has no name."""
     def scenario(p: Program) -> None:
-        connect_to_first(p, three, p.source if three[1].binaries == BIN else None).vanish()
+        connect_to_first(p, three, p.source).vanish()
         p.together(three[1].kill)
         p.consumer.request("read")
         p.send(p.trades(20))

@@ -8,13 +8,11 @@ from pathlib import Path
 import pytest
 
 import archive_rig
-import releases
 from adapters import ClientError
 from example_rig import Example
 from group_rig import SHARES, Feed, Fleet, Member, blocked
 from programs_rig import Program, Programs, addresses, fails, ids, single_node
-from sluice_cluster import Cluster
-from sluice_node import BIN, Node, wait_until
+from sluice_node import Node, wait_until
 from tcp_relay import Relay
 
 
@@ -302,26 +300,3 @@ def test_an_archived_backlog(programs: Programs, tmp_path: Path) -> None:
                 fleet.join()
                 fleet.balance()
             fleet.check()
-
-
-def test_groups_need_a_finished_upgrade(programs: Programs) -> None:
-    three = Cluster("upgraded", tls=False)
-    for node in three:
-        node.binaries = releases.earlier("0.6")
-    three.start()
-    three.init()
-    feed = Feed(three)
-    feed.store(50)
-    with Fleet(programs.pools, feed) as fleet:
-        expect_refusal(fleet.join(), "0.7")
-        for node in three:
-            node.stop()
-            node.binaries = BIN
-            node.start()
-            three.together()
-            expect_refusal(fleet.join(), "upgrade")
-        three.leader().insist("cluster", "upgrade", "finish")
-        three.together()
-        fleet.join()
-        fleet.check()
-    three.stop()

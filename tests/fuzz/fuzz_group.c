@@ -93,7 +93,7 @@ static void take_message(unsigned i, pb_istream_t in)
 
 static void run_round(void)
 {
-    static struct roster_round round = { .positions = &positions, .epoch = 1, .knows_skips = true };
+    static struct roster_round round = { .positions = &positions, .epoch = 1 };
     uint8_t payload[8 * POSITIONS_ROOM_MIN];
     int e;
 

@@ -42,9 +42,6 @@ static int post(void *arg, const struct node_post *p)
     (void)arg;
     if (t.post_error != 0)
         return t.post_error;
-    if (t.others_are_old && p->type == PEER_FORWARD &&
-        ((const struct peer_forward *)p->iov->iov_base)->place == PEER_PLACE_LATE)
-        return -EOPNOTSUPP;
     assert_true(t.posts < POSTS);
     s->to = p->to;
     s->type = p->type;

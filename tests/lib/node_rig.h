@@ -53,7 +53,6 @@ struct node_rig {
     bool looks_up;
     struct block *taken[CLUSTER_LOOKUPS_MAX], *looked_up;
     unsigned taken_n;
-    bool others_are_old; /* other nodes do not know late blocks */
 };
 
 extern struct node_rig t;

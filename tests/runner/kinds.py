@@ -98,10 +98,8 @@ def planted_programs(build: str, bug: str, *targets: str) -> Task:
 
 
 @functools.cache
-def earlier_releases(*versions: str) -> Task:
-    """Builds the releases with these versions, or all of them."""
-    name = "release " + ", ".join(versions) if versions else "the earlier releases"
-    task = compile_task(name, "the earlier releases", [*PYTHON, "tests/e2e/rigs/releases.py", *versions], [])
+def previous_release() -> Task:
+    task = compile_task("the previous release", "the previous release", [*PYTHON, "tests/e2e/rigs/releases.py"], [])
     task.priority = PRIORITY_LONG_WAIT
     task.env = {"SLUICE_RELEASES": "1"}
     return task
@@ -141,7 +139,7 @@ def end_to_end_command(path: str, *pytest_options: str) -> list[str]:
 
 
 def end_to_end(build: str, entry: Entry, full: bool = False, releases: bool = False) -> Task:
-    """`full` adds the long cases and rounds, and `releases` the cases that run programs of earlier releases."""
+    """`full` adds the long cases and rounds, and `releases` the cases that run programs of the previous release."""
     task = Task(build + entry.path.removeprefix("tests"), "end-to-end tests, " + build, end_to_end_command(entry.path),
                 {"SLUICE_BIN": "build/" + build, "SLUICE_MODE": "full" if full else "quick"}, [programs(build)],
                 entry.seconds, defers=deferrable(entry.path))
@@ -159,7 +157,7 @@ def end_to_end(build: str, entry: Entry, full: bool = False, releases: bool = Fa
         task.packages = ["ansible"]
     if releases and uses_releases(entry.path):
         task.env["SLUICE_RELEASES"] = "1"
-        task.needs.append(earlier_releases())
+        task.needs.append(previous_release())
     return task
 
 

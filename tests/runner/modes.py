@@ -28,8 +28,6 @@ NEW_FIRST_SEED = 10 ** 9  # the simulator's seeds in the mode `full` begin here,
 NEW_SEEDS, NEW_SEEDS_PER_TASK = 20000, 250
 PLANTED_MAX = 5
 LONG_CASES_PERIOD = 3  # each long end-to-end case runs with one of so many consecutive seeds
-# Each earlier release takes minutes to build, so CI leaves out one of these, in turn. No case may need two of them.
-RELEASES_IN_TURN = ["0.4", "0.5"]
 TSAN_PERIOD, TSAN_TESTS = 3, 24  # the build costs far more than its tests, so every third seed runs many of them
 LONG_FILE_SECONDS = 50  # a file that takes longer gets no plain run if it is drawn for a run without io_uring
 RELEASED = "tests/e2e/releases/test_released.py"
@@ -116,7 +114,7 @@ def end_to_end_in_ci(sample: Sample) -> list[Task]:
             runs.append(kinds.without_io_uring(end_to_end("release", entry)))
         if entry.path in delayed:
             runs.append(kinds.with_delays(end_to_end("release", entry), sample.number("delays")))
-        # The programs of earlier releases need io_uring, so their cases always get a plain run.
+        # The programs of the previous release need io_uring, so their cases always get a plain run.
         long = entry.path in CLUSTERS_IN_NAMESPACES
         is_replaced = entry.path in delayed or (entry.path in with_epoll and entry.seconds > LONG_FILE_SECONDS)
         is_covered = entry.in_make_test or (is_replaced and entry.path not in both_ways)
@@ -172,7 +170,7 @@ def ecosystem_sample(sample: Sample, changed: list[str]) -> Task:
 
 def clients() -> Task:
     """The clients' suite with its long cases, which no other task runs. Those mostly wait, and need little CPU."""
-    task = step("make -s test-clients", 1000, [programs("release"), kinds.earlier_releases("0.4")])
+    task = step("make -s test-clients", 1000, [programs("release")])
     task.env["SLUICE_MODE"] = "full"
     task.defers = [EARLIER_RELEASE]
     return task
@@ -185,7 +183,7 @@ def shipped_image() -> Task:
 
 def on_kubernetes() -> Task:
     """It runs alone, because Kubernetes needs both CPUs to run its probes in time."""
-    task = step("tests/kubernetes/run.sh", 600, [programs("release"), kinds.earlier_releases("0.8")],
+    task = step("tests/kubernetes/run.sh", 600, [programs("release"), kinds.previous_release()],
                 packages="kubernetes")
     task.weight = 2 * PROCESSORS + 2
     return task
@@ -261,8 +259,6 @@ def ci() -> list[Task]:
     sample, changed = Sample(), changed_files()
     print("SLUICE_SAMPLE=%d repeats these samples" % sample.seed)
     use_seed(sample.number("seed"))
-    left_out = RELEASES_IN_TURN[sample.seed % len(RELEASES_IN_TURN)]
-    print("SLUICE_WITHOUT_RELEASE=" + os.environ.setdefault("SLUICE_WITHOUT_RELEASE", left_out))
     counters = kinds.test_programs("release", "benchmarks", ["benches", "build/release/instructions/count",
                                                              "build/release/instructions/make_log"])
     unit_runs = units_in_ci(sample)

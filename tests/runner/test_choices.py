@@ -95,15 +95,6 @@ class Choices(unittest.TestCase):
         for path in paths:
             self.assertRegex(names, "release%s, (long cases|full)" % path.removeprefix("tests"))
 
-    def test_earlier_releases_take_turns(self) -> None:
-        left_out = []
-        for seed in range(len(modes.RELEASES_IN_TURN)):
-            with mock.patch.dict(os.environ, SLUICE_SAMPLE=str(seed)):
-                os.environ.pop("SLUICE_WITHOUT_RELEASE", None)
-                modes.ci()
-                left_out.append(os.environ["SLUICE_WITHOUT_RELEASE"])
-        self.assertCountEqual(left_out, modes.RELEASES_IN_TURN)
-
     def test_the_journal_can_tell_all_tests_of_a_full_run_apart(self) -> None:
         with mock.patch.dict(os.environ, SLUICE_SEED="7"):
             names = [task.name for task in modes.full()]

@@ -7,11 +7,9 @@ import pytest
 
 import archive_rig
 import table_rig
-from archive_rig import freed, problem, send, state
-from releases import earlier, needs_releases
+from archive_rig import send, state
 from sluice_cluster import Cluster
-from sluice_node import BIN, WORK, expect_equal, trade, wait_until
-from test_archive_owner import change, copy_of, files, in_directory
+from sluice_node import WORK, expect_equal, trade, wait_until
 
 SILENT = "no member that answers"
 REFUSED = {"archive": "has another history of this cluster", "table": "another copy of this log"}
@@ -109,40 +107,3 @@ def test_claim_of_another_member():
     cluster.launch([writer])
     cluster.write("later")
     cluster.stop()
-
-
-@needs_releases
-@pytest.mark.parametrize("case", ["plain", "unverified", "moved"])
-def test_copy_of_release_without_heads(case):
-    """a prune does not end the fence in a bucket of 0.3, and the original may prune all of it"""
-    def prune(node):
-        while (last := send(node, os.urandom(8).hex(), 1)) < end + 10:
-            pass
-        node.insist("log", "prune", "--before", str(last), "--yes")
-    node, bucket = in_directory("headless-" + case)
-    node.configure({key: value for key, value in node.keys.items() if key != "archive.remove_after_s"})
-    node.binaries = earlier("0.3")
-    with node:
-        freed(node, send(node, "both"))
-    copy, common = copy_of(node), files(bucket / "catalog")
-    with node:
-        freed(node, end := send(node, "original"))
-    if case == "unverified":
-        for path in files(bucket / "catalog").keys() - common.keys():
-            path.unlink()
-    before = files(bucket / "catalog")
-    with copy:
-        problem(copy, REFUSED["archive"])
-        prune(copy)
-    if case == "moved":
-        change(copy, archive__url=str(bucket) + "-own")
-        with copy:
-            freed(copy, send(copy, "own"))
-        change(copy, archive__url=str(bucket))
-    with copy:
-        problem(copy, "its records are pruned")
-    expect_equal(files(bucket / "catalog"), before, "the catalog")
-    node.binaries = BIN
-    with node:
-        prune(node)
-        freed(node, send(node, "later"))

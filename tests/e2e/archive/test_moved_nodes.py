@@ -2,22 +2,20 @@
 import pathlib
 import shutil
 
-import releases
 from archive_rig import EAGER, problem, send
 from job_rig import hold, holdable, reached, release
 from sluice_cluster import Cluster
-from sluice_node import BIN, WORK, Node, free_port, wait_until
+from sluice_node import WORK, Node, free_port, wait_until
 
 COPIED = "this data directory was copied"
 
 
-def production(name: str, third: str = BIN) -> tuple[Cluster, pathlib.Path]:
-    """Three running voters, and the bucket of their archive and table. Node 3 runs the programs in `third`."""
+def production(name: str) -> tuple[Cluster, pathlib.Path]:
+    """Three running voters, and the bucket of their archive and table."""
     bucket = pathlib.Path(WORK, name + "-bucket")
     settings: dict[str, object] = {**EAGER, "archive__local_days": 30}
     cluster = Cluster(name, tls=False, **settings, archive__url=str(bucket), table__url=str(bucket),
                       table__delay_s_max=1)
-    cluster[3].binaries = third
     for node in cluster:
         holdable(node)
     cluster.start()
@@ -144,30 +142,3 @@ def test_snapshot_at_the_same_path_stays_fenced() -> None:
     shutil.move(snapshot, node.data)
     with node:
         problem(node, "has another history of this cluster")
-
-
-@releases.needs_releases
-def test_beside_release_0_5() -> None:
-    """0.5 reads the longer files and is no witness, so a move beside it needs take-over"""
-    earlier = releases.earlier("0.5")
-    cluster, _ = production("mixed", third=earlier)  # the upgrade is unfinished, so a node can go back
-    cluster[3].stop()
-    cluster[3].binaries = BIN
-    cluster[3].start()
-    wait_until(lambda: len(homes(cluster[3])[0]) == len(homes(cluster[1])[0]) == len(homes(cluster[3])[1]),
-               "node 3 has the longer files")
-    before = {node.number: homes(node) for node in cluster}
-    cluster[3].stop()
-    cluster[3].binaries = cluster[1].binaries = earlier
-    cluster[3].start()
-    expect_writes(cluster.lead(cluster[3]), "earlier")
-    assert homes(cluster[3]) == before[3]
-    move(cluster[1])
-    problem(cluster[1], COPIED)
-    cluster[1].binaries = BIN
-    move(cluster[1])
-    expect_unconfirmed(cluster[1], before[1], 3)
-    wait_until(lambda: not waits(cluster[2]), "ok-to-stop does not wait in vain")
-    cluster[1].cli("archive", "take-over", "--yes")
-    expect_writes(cluster.lead(cluster[1]), "taken-over")
-    cluster.stop()

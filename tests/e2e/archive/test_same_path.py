@@ -7,12 +7,12 @@ import pathlib
 import shutil
 
 import pytest
-import releases
+from kept_node import take_log
 from archive_rig import EAGER, expect_events, in_store, problem, send
 from job_rig import reached
 from s3_server import KEY, REGION, SECRET, S3Server
 from sluice_cluster import Cluster
-from sluice_node import BIN, WORK, Node, wait_until
+from sluice_node import WORK, Node, wait_until
 
 COPIED = "this data directory was copied"
 PENDING = "until its bucket confirms"
@@ -186,18 +186,16 @@ def test_a_whole_cluster_moves_once():
     assert files(cluster[1]) == before
 
 
-@releases.needs_releases
 def test_no_copy_passes_while_the_node_can_go_back():
-    """release 0.6 notes no start, and reads the longer files"""
-    node, earlier = Node("back", **keys("back")), releases.earlier("0.6")
-    for step, node.binaries in enumerate((earlier, BIN, earlier)):
-        with node:
-            writes(node, "step-%d" % step)
-        copy(node)
-        swap(node)
-        node.binaries = BIN
-        expect_kept_out(node)
-        swap(node, away="copy-%d" % step, here="original")
+    """release 0.6 notes no start"""
+    node = Node("back", **keys("back"))
+    take_log(node, "0.6")
+    with node:
+        writes(node, "unfinished")
+    copy(node)
+    swap(node)
+    expect_kept_out(node)
+    swap(node, away="copy-0", here="original")
     with node:
         writes(node, "upgraded")
         node.cli("cluster", "upgrade", "finish")

@@ -185,28 +185,6 @@ def test_decimals():
         wait_until(lambda: not rounding(node), "the problem is over")
 
 
-@needs_releases
-def test_way_back():
-    """until the upgrade is finished, release 0.3 can go on with the table, also after a rebuild"""
-    url = os.path.join(WORK, "upgraded")
-    node = Node("upgrades", table__url=url, **EAGER)
-    keys = node.keys
-    for turn, is_old in enumerate((True, False, True, False)):
-        node.binaries = earlier("0.3") if is_old else BIN
-        node.configure(keys if is_old else keys | {"table.decimals": 12})
-        with node:
-            stored(node.port, [tiny(b"%d" % turn, 4, 10)])
-            if turn == 1:
-                node.cli("table", "rebuild")
-                expect(b"upgrade finish` and `sluice table rebuild" in node.cli("table", "status").stdout, "no advice")
-            expect_equal(prices_in(node), [0] * (turn + 1), "the prices")
-    with node:
-        node.cli("cluster", "upgrade", "finish")
-        expect_equal(metadata(url + "/events")["properties"]["sluice.format"], "1", "the format before a rebuild")
-        node.cli("table", "rebuild")
-        expect(all(r["log_position"] for rows in expect_table(node, 4).values() for r in rows), "no positions")
-
-
 def test_others():
     """a table that another program has changed, or another cluster has made, is left alone until a rebuild"""
     url, backup = os.path.join(WORK, "shared"), os.path.join(WORK, "backup")

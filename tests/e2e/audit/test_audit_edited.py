@@ -6,11 +6,9 @@ import shutil
 import pytest
 import requests
 
-from archive_rig import freed, send
+from archive_rig import send
 from proof_rig import SIGNING, checkpoint, keys
-from releases import earlier, needs_releases
-from sluice_node import BIN, WAIT_S, WORK, Node, expect, expect_equal, free_port, wait_until
-from wrong_clock import wrong_clock
+from sluice_node import WAIT_S, WORK, Node, expect, expect_equal, free_port, wait_until
 
 SMALL = SIGNING | {"dedupe__memory_bytes_max": "16MiB", "log__segment_bytes": "2MiB"}
 FORGED = b'{"id":"1-%d-9","time":"2026-01-01T00:00:00Z","actor":"bob","action":"config set","result":"ok"}\n'
@@ -120,59 +118,3 @@ def test_position_that_was_not_saved(original):
         wait_until(lambda: "cannot write" not in node.json("audit", "list", code=None).get("warning", ""), "it goes on")
     node.cli("log", "verify", node.data)
     expect(not list(trail.glob("*.edited")), "the node has believed its copy")
-
-
-@needs_releases
-@pytest.mark.parametrize("prunes", (False, True))
-def test_back_to_0_3(prunes):
-    """what release 0.3 adds to the files, without digests, is not taken for an edit"""
-    node = Node("back-%d" % prunes, **SMALL)
-    for turn, binaries in enumerate([earlier("0.3"), BIN] * 2):
-        node.binaries = binaries
-        with node:
-            node.set("gaps.wait_ms", str(501 + turn))
-            wait_until(lambda: len(changes(node.json("audit", "list"))) == turn + 1, "all changes are listed")
-            if prunes and turn == 2:
-                for n in range(600):  # more than a segment
-                    last = send(node, "b%d" % n, 1)
-                node.insist("log", "prune", "--before", str(last), "--yes")
-                wait_until(lambda: not list(pathlib.Path(node.data, "log").glob("*-%016x.seg" % 1)), "a segment goes")
-            expect_equal(node.json("audit", "list", "--action", "trail")["entries"], [], "edits")
-        expect_equal(pathlib.Path(node.data, "trail", "digests").exists(), turn > 0, "digests")
-        node.verify()
-        expect_equal(len(changes(node.json("audit", "list", "--dir", node.data))), turn + 1, "changes in the files")
-    expect("audit_edited" not in node.stderr(1000), node.stderr(1000))
-
-
-@needs_releases
-def test_day_that_0_3_has_removed():
-    """release 0.3 removes an old day that the bucket has, and leaves its digest; without a bucket, none may go"""
-    def with_old_day(name, **more):
-        node = Node(name, **SMALL, **more)
-        node.wrap = wrong_clock(-33 * 86400)
-        for node.binaries in earlier("0.3"), BIN:
-            with node:
-                node.set("gaps.wait_ms", "501")
-                node.cli("audit", "list")
-        old, = pathlib.Path(node.data, "trail").glob("*.jsonl")
-        node.wrap, node.binaries = (), earlier("0.3")
-        with node:
-            node.set("gaps.wait_ms", "502")
-            node.cli("audit", "list")
-            if more:
-                freed(node, send(node, "a", 1))
-        return node, old
-
-    node, old = with_old_day("unarchived")
-    old.unlink()
-    expect(b"is missing" in node.cli("log", "verify", node.data, code=1).stdout, "without a bucket")
-    bucket = pathlib.Path(WORK, "bucket")
-    bucket.mkdir()
-    node, old = with_old_day("archived", archive__url=bucket, archive__delay_s_max=1, archive__local_days=0)
-    with node:
-        wait_until(lambda: not old.exists(), "the old day is removed")
-    node.verify()
-    node.binaries = BIN
-    with node:
-        expect_equal(len(changes(node.json("audit", "list"))), 3, "changes")
-    expect("audit_edited" not in node.stderr(1000), node.stderr(1000))

@@ -1,7 +1,6 @@
 """test_addresses.py - members get new addresses, and a new node takes that of a dead one."""
 import shutil
 
-from releases import earlier, needs_releases
 from sluice_cluster import Cluster, new_member
 from sluice_node import expect, expect_equal, free_port, stored, trade
 
@@ -83,24 +82,4 @@ def test_refused_replacement_changes_nothing():
     text = leader.cli("cluster", "replace", "8", cluster[9].place, "--yes", code=4).stderr.decode()
     expect("at most 8 members" in text, text)
     expect(cluster[8].peer in leader.cli("cluster", "members").stdout.decode(), "node 8 keeps its address")
-    cluster.stop()
-
-
-@needs_releases
-def test_beside_an_earlier_release():
-    cluster = Cluster("beside", tls=False)
-    cluster[2].binaries = earlier("0.3")
-    cluster[2].configure({**cluster[2].keys, "peer.election_ms": 10000})  # it does not lead
-    cluster.start()
-    cluster.init()
-    cluster.lead(cluster[1])
-    refused(cluster[1], cluster[2].place.replace("127.0.0.1", "localhost"), "all members have this release")
-    replace_in_place(cluster, 3, 4)
-    cluster[2].stop()
-    cluster[2].binaries = cluster[1].binaries
-    cluster[2].start()
-    cluster.healthy()
-    cluster[2].stop()
-    start_at(cluster[2])
-    refused(cluster[1], cluster[2].place, "upgrade finish")
     cluster.stop()

@@ -220,15 +220,6 @@ def test_a_node_with_a_newer_key_does_not_need_the_old_one() -> None:
 
 
 @needs_releases
-def test_a_leader_of_the_last_release_sends_records() -> None:
-    cluster, known = packed("older", earlier("0.7"))
-    node = newcomer(cluster)
-    cluster[1].insist("cluster", "add", node.place)
-    node.heard("it runs an older release")
-    expect_whole(cluster, node, known)
-
-
-@needs_releases
 def test_a_leader_without_a_queue_for_pieces_lends_its_packs() -> None:
     cluster, known = packed("unqueued", earlier("0.8"))
     node = newcomer(cluster)

@@ -5,9 +5,8 @@ from collections.abc import Callable
 import archive_rig
 from archive_rig import freed, send
 from job_rig import held, hold, holdable, reached, release
-from releases import earlier, needs_releases
 from sluice_cluster import Cluster
-from sluice_node import BIN, WORK, Node, expect, expect_equal, wait_until
+from sluice_node import WORK, Node, expect, expect_equal, wait_until
 from table_rig import EAGER, expect_table, metadata
 
 EVENTS = 200  # of send()
@@ -203,23 +202,6 @@ def test_the_leader_takes_over_from_a_follower_without_the_mount() -> None:
     for node in cluster:
         wait_until(lambda node=node: not node.status().table.problem, "the problem is over")
     expect(not any(pathlib.Path(cluster[n].home, "lake/events").exists() for n in (2, 3)), "there is a second table")
-    cluster.stop()
-
-
-@needs_releases
-def test_the_leader_writes_until_the_upgrade_is_finished() -> None:
-    cluster = Cluster("upgrades", tls=False, table__url=pathlib.Path(WORK, "upgrades-lake"), **EAGER)
-    for node in cluster:
-        node.binaries = earlier("0.7")
-    started(cluster)
-    for sends, node in enumerate((cluster[3], cluster[1], cluster[2]), 1):
-        node.stop()
-        node.binaries = BIN
-        node.start()
-        cluster.lead(cluster[1])
-        expect_writer(cluster, 1, sends)
-    cluster[1].insist("cluster", "upgrade", "finish")
-    expect_writer(cluster, 3, 4)
     cluster.stop()
 
 

@@ -17,7 +17,7 @@ import pytest
 import sluice
 from job_rig import held, holdable
 from pages import blocks, section
-from releases import earlier, needs_releases
+from releases import earlier
 from sluice_cluster import Cluster
 from sluice_node import BIN, ROOT, WAIT_S, WORK, Node, Stream, ev, free_port, stored, trade, varint, wait_until, wire
 from test_group_operations import consumer, send, settled, shares
@@ -72,7 +72,7 @@ def crash(node: Node, name: str) -> None:
     wait_until_free(node, name)
 
 
-@pytest.mark.parametrize("release", ["today", "0.7"])
+@pytest.mark.parametrize("release", ["today", "0.8"])
 def test_a_crash_loop_is_named_and_one_skip_ends_it(release: str) -> None:
     tree = Path(ROOT) if release == "today" else Path(earlier(release)).parents[1]
     database, later, port = Path(WORK, release + ".db"), Path(WORK, release + ".later"), free_port()
@@ -379,41 +379,3 @@ def test_the_guides_handler_keeps_a_bad_event_and_goes_on(tmp_path: Path) -> Non
             assert member.communicate()[0].split()[::2] == [b"0", b"1", b"2", b"4", b"5"]
         [(kept,)] = sqlite3.connect(tmp_path / "bad-events.db").execute("SELECT ingestion_id FROM bad")
         assert kept == ids[3] and b"feed/3" in node.cli("get", kept).stdout
-
-
-@needs_releases
-def test_names_failures_and_skips_wait_for_the_finished_upgrade() -> None:
-    def old_cli(node: Node) -> list[dict]:
-        return json.loads(subprocess.check_output([Path(earlier("0.7", "sluice"), "sluice"), "subscription", "list",
-                                                   "--json", "--socket", node.socket], timeout=WAIT_S))
-
-    def upgrade(node: Node) -> None:
-        node.stop()
-        node.binaries = BIN
-        node.start()
-        cluster.healthy()
-
-    cluster = Cluster("upgraded", tls=False)
-    for node in cluster:
-        node.binaries = earlier("0.7")
-    cluster.start()
-    cluster.init()
-    cluster.healthy()
-    ids = store(cluster[1], range(20))
-    upgrade(cluster[1])
-    crash(cluster[1], "risk")
-    with bare_member(cluster[2], "at-old-node", member_name="ignored") as member:
-        assert member.next().events.assignment.granted
-    assert b"upgrade finish" in cluster[1].cli("subscription", "skip", "risk", ids[3], code=4).stderr
-    assert b"of this version" in cluster[2].cli("subscription", "skip", "risk", ids[3], code=4).stderr
-    assert b"<=20" in cluster[2].cli("subscription", "show", "risk").stdout
-    with bare_member(cluster[1], "risk", member_name="early") as member:
-        member.next()
-        assert not any(s["failures"] or "memberName" in s for s in shares(cluster[1], "risk"))
-        upgrade(cluster[2])
-        upgrade(cluster[3])
-        cluster[1].insist("cluster", "upgrade", "finish")
-        wait_until(lambda: shares(cluster[3], "risk")[0].get("memberName") == "early", "the member has its name")
-        cluster[3].cli("subscription", "skip", "risk", ids[3])
-        assert {s["lagEvents"] for s in old_cli(cluster[3])} == {20}
-    cluster.stop()

@@ -1,12 +1,9 @@
 """test_datagram_queue.py - datagrams that reach a node without a leader are stored once, or their loss is reported."""
-import json
 import socket
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-import releases
 from recorder import Recorder, all_have_receipts, check_receipts, more_receipts
 from sluice_cluster import Cluster
 from sluice_node import FULL, SEED, Node, admin, batch_bytes, ev, expect_equal, free_port, trade, wait_until, wire
@@ -103,24 +100,18 @@ def test_a_standby_stores_its_datagrams_after_a_failover() -> None:
     cluster.stop()
 
 
-@pytest.mark.parametrize("release", [None, pytest.param("0.5", marks=releases.needs_releases)])
-def test_a_commit_after_the_refusal_doubles_nothing(release: str | None) -> None:
+def test_a_commit_after_the_refusal_doubles_nothing() -> None:
     """The leader appends the first attempts, but they are committed only after the standby has queued them."""
-    cluster = Cluster("late-%s" % release, 4, second_region=4)
+    cluster = Cluster("late", 4, second_region=4)
     *voters, standby = cluster
-    if release:
-        releases.earlier(release, "sluice")
-        for voter in voters:
-            voter.binaries = releases.earlier(release)
     started(cluster)
     leader = cluster.leader()
     followers = [voter for voter in voters if voter is not leader]
     for follower in followers:
         follower.pause()
     send(standby, range(500))
-    wait_until(lambda: lists(standby, "datagrams_queued" if release else "datagrams_spilled"), "datagrams wait")
-    ledger = subprocess.check_output([leader.binaries + "/sluice", "ledger", "--json", "--socket", standby.socket])
-    assert json.loads(ledger)["events"]["total"]["inFlight"] == 500
+    wait_until(lambda: lists(standby, "datagrams_spilled"), "datagrams wait")
+    assert standby.json("ledger")["events"]["total"]["inFlight"] == 500
     for follower in followers:
         follower.resume()
     standby.ledger()

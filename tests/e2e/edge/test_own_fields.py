@@ -2,15 +2,11 @@
 import base64
 import glob
 import json
-import subprocess
 import time
 
-import pytest
 from google.protobuf import descriptor_pb2
 
-import sluice
-from releases import earlier, needs_releases
-from sluice_node import BIN, Node, ev, expect, expect_equal, field, number_field, stored, wait_until, wire
+from sluice_node import Node, ev, expect, expect_equal, field, number_field, stored, wait_until, wire
 
 BEGIN_NS = time.time_ns() // (86400 * 10**9) * 86400 * 10**9 - 86400 * 10**9
 IN_TRADE = [field(12, b"book-7"), field(13, b"desk"), field(12, b"a") + field(13, b"b"), field(12, b"a") * 2,
@@ -26,12 +22,6 @@ def trade(symbol, in_trade=b"", in_event=b"", **values):
     sent += 1
     head = ev.Event(type=ev.TRADE, source="desk", id=b"%d" % sent, symbol=symbol, timestamp_ns=BEGIN_NS + sent * 10**8)
     return head.SerializeToString() + field(6, ev.Trade(**values).SerializeToString() + in_trade) + in_event
-
-
-def of_0_2(symbol):
-    """Twenty trades of the size 5, with all kinds of own fields."""
-    return [trade(symbol, *own, price=100 + n * n, size=5, trade_id=f"t{n}")
-            for n, own in enumerate([(f, b"") for f in IN_TRADE] + [(b"", f) for f in IN_EVENT])]
 
 
 def totals(node, symbol):
@@ -50,47 +40,6 @@ def seal(node):
         stored(node.port, [trade("FILL", in_event=field(100, bytes(15000)), price=1) for _ in range(4)])
         return glob.glob(node.data + "/log/*.idx")
     wait_until(has_index, "the segment has an index")
-
-
-@needs_releases
-@pytest.mark.parametrize("kept_by", ["0.2", "0.3 in an index", "0.3 in a pack"])
-def test_stored_trades_of_0_2_give_the_same_answers(kept_by):
-    node = Node("stored-" + kept_by[-4:].strip(), log__segment_bytes="1MiB")
-    node.binaries = earlier("0.2")
-    with node:
-        stored(node.port, [trade("OLD", price=99 + n % 3, size=5, trade_id="7") for n in range(300)] + of_0_2("OLD") +
-               [trade("OLD", field(12, b"7"), price=900, size=5)])
-        old = subprocess.run([earlier("0.2", "sluice") + "/sluice", "query", "--symbol", "OLD", "--json"],
-                             env={"SLUICE_SOCKET": node.socket}, capture_output=True, check=True)
-    before = [json.loads(line) for line in old.stdout.splitlines()]
-    if kept_by != "0.2":
-        node.binaries = earlier("0.3")
-        with node:
-            seal(node)
-    if kept_by == "0.3 in a pack":
-        node.configure({**node.keys, "log.pack_padded_after_s": 0, "log.pack_after_s": 0})
-        with node:
-            node.cli("config", "set", "log.packs", "on")
-            wait_until(lambda: len(glob.glob(node.data + "/log/0*.seg")) == 1, "the segment is packed")
-    node.binaries = BIN
-    with node, sluice.Client("127.0.0.1:%d" % node.port) as client:
-        expect_equal(totals(node, "OLD"), (321 * 5, 321), "the bar")
-        expect_equal(int(node.cli("query", "--symbol", "OLD", "--count").stdout), 321, "the count")
-        after = events(node, "--symbol", "OLD")
-        scores = [[e.pop("risk", None) for e in of][-21:] for of in (before, after)]
-        expect_equal([n for n, e in enumerate(after) if not e.pop("rawBase64", None)],
-                     [*range(300), 300 + len(IN_TRADE) + IN_EVENT.index(b"\x61" + bytes(8))], "without own values")
-        if kept_by == "0.2":  # the scores that 0.3 has written stay
-            expect(scores[0] == scores[1] and scores[0][-1] > 0, scores)
-        expect_equal([pair for pair in zip(before, after, strict=True) if pair[0] != pair[1]], [], "changed events")
-        expect_equal([e["price"] for e in events(node, "--latest", "--symbol", "OLD")], [900], "the last trade")
-        expect_equal(events(node, "--where", '{"cancels": [{"exists": true}]}'), [], "cancels")
-        for words in ("--format", "csv"), ("--format", "parquet", "--columns", "cancels,corrects"), ():
-            said = node.cli("query", "--symbol", "OLD", *words).stdout
-            expect(b"book-7" not in said and b" cancels " not in said, words, said[-2000:])
-        read = list(client.subscribe(where={"symbol": ["OLD"]}, start="first", end="now"))
-        expect_equal({(e.size, e.cancels, e.corrects, e.extra) for e in read}, {(5, None, None, None)}, "in Python")
-    node.cli("index", "verify", node.data)
 
 
 def test_producers_of_0_2_and_of_0_3_go_on():
@@ -125,23 +74,6 @@ def test_producers_of_0_2_and_of_0_3_go_on():
         check()
         seal(node)
         check()
-
-
-@needs_releases
-def test_producers_of_0_2_go_on_while_the_upgrade_is_unfinished():
-    node = Node("unfinished")
-    node.binaries = earlier("0.2")
-    with node:
-        stored(node.port, [trade("REAL", price=1, size=1, trade_id="1")])
-    node.binaries = BIN
-    with node, node.stream() as s:
-        own = [trade("OWN", f, price=1, size=5) for f in IN_TRADE]
-        expect_equal(s.batch(own + [trade("REAL", corrects="1", price=2, size=7)]).refused, 0, "refused trades")
-        expect_equal([totals(node, "OWN"), totals(node, "REAL")], [(30, 6), (7, 1)], "bars")
-        expect_equal(s.batch([trade("EVENT", b"", f, price=1) for f in IN_EVENT]).refused, 0, "refused events")
-    node.binaries = earlier("0.2")
-    with node:
-        expect_equal(len(list(node.tail())), 10 + len(IN_EVENT), "events after the way back")
 
 
 def test_every_message_leaves_the_numbers_from_100_on_to_users():

@@ -15,7 +15,7 @@ import pytest
 
 from fd_store import Store, stop_for_restart
 from preload import preload
-from releases import earlier
+from kept_node import take_log
 from sluice_cluster import Cluster
 from sluice_node import LOOPBACKS, Node, ev, event_key, free_port, trade, wait_until
 
@@ -361,12 +361,10 @@ def test_events_with_ids_that_go_to_two_nodes_survive_the_stop_of_either():
 def test_nothing_is_kept_while_the_node_can_go_back():
     node = new_node()
     store = Store(node)
-    old, new = earlier("0.6"), node.binaries
-    for node.binaries in old, new, old:
-        node.start(node.wrap)
-        stop_for_restart(node)
-        assert store.kinds() == []
-    node.binaries = new
+    take_log(node, "0.6")
+    node.start(node.wrap)
+    stop_for_restart(node)
+    assert store.kinds() == []
     node.start(node.wrap)
     node.cli("cluster", "upgrade", "finish")
     stop_for_restart(node)

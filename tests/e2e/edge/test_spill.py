@@ -1,9 +1,7 @@
 """test_spill.py - datagrams wait on disk through an outage, and the operator sees what waits and what is lost."""
-import json
 import os
 import shutil
 import socket
-import subprocess
 import tarfile
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -11,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-import releases
 from kept_node import gaps_of, restart_feed_in_outage
 from sluice_cluster import Cluster
 from sluice_node import ROOT, WORK, Node, batch_bytes, ev, free_port, mount_tmpfs, stored as receipt, trade, wait_until
@@ -404,49 +401,4 @@ def test_a_producer_that_restarts_during_an_outage_hides_no_gap() -> None:
     restart_feed_in_outage(cluster)
     for node in cluster:
         wait_until(lambda node=node: gaps_of(node)["open"] == [[6, 6]], "every node lists the gap")
-    cluster.stop()
-
-
-@releases.needs_releases
-def test_beside_the_last_release_such_a_gap_is_only_logged() -> None:
-    cluster = Cluster("unlisted", tls=False)
-    cluster[1].binaries = cluster[3].binaries = releases.earlier("0.7")
-    new, cluster[2].binaries = cluster[2].binaries, cluster[1].binaries
-    started(cluster)
-    cluster[2].stop()
-    cluster[2].binaries = new
-    cluster[2].start()
-    restart_feed_in_outage(cluster)
-    cluster[2].heard("the batches 6 to 6 of the producer 'feed' may be missing")
-    cluster.together()
-    assert gaps_of(cluster[2]) == {"open": [], "closed": []}
-    cluster.stop()
-
-
-@releases.needs_releases
-def test_an_unfinished_upgrade_spills_nothing_and_the_earlier_release_reads_the_ledger() -> None:
-    cluster, old = Cluster("upgrade", tls=False), releases.earlier("0.6")
-    node, new = cluster[2], cluster[2].binaries
-    cluster[1].binaries = cluster[3].binaries = old
-    started(cluster)
-    isolate(node, [cluster[1], cluster[3]])
-    send(node, range(500))
-    wait_until(lambda: lists(node, "datagrams_queued"), "the events wait in memory")
-    assert recover(cluster) == list(range(500)) and spilled(node) == 0
-    node.stop()
-    node.binaries = old
-    node.start()
-    assert total(node)["decoded"] == 500
-    cluster.stop()
-    for member in cluster:
-        member.binaries = new
-    cluster.start()
-    cluster.healthy()
-    node.insist("cluster", "upgrade", "finish")
-    cluster.together()
-    isolate(node, [cluster[1], cluster[3]])
-    send(node, range(500, 600))
-    wait_until(lambda: spilled(node) == 100, "the finished upgrade allows a spill")
-    command = [releases.earlier("0.6", "sluice") + "/sluice", "ledger", "--json", "--socket", node.socket]
-    assert json.loads(subprocess.check_output(command))["events"]["total"]["inFlight"] == 100
     cluster.stop()

@@ -5,10 +5,9 @@ import time
 import pytest
 import requests
 
-from releases import earlier, needs_releases
 from report_rig import ANSWER, collected, commit, covered, frame, gaps, part, report
 from sluice_cluster import Cluster, Pki
-from sluice_node import BIN, WAIT_S, WORK, Node, expect, expect_equal, free_port, trade, wait_until
+from sluice_node import WAIT_S, WORK, Node, expect, expect_equal, free_port, trade, wait_until
 
 NOON_MS = 1_704_110_400_000
 
@@ -142,17 +141,3 @@ def test_sources_of_others() -> None:
         f.write("127.0.0.1/32: { sources: [owned/A] }\n")
     with node:
         commit(node, part("owned/A/b", 1, 1), source="owned/A")
-
-
-@needs_releases
-def test_unfinished_upgrade() -> None:
-    """no report is written while a node can go back to a release that would overlook it"""
-    node = Node("upgraded")
-    node.binaries = earlier("0.3")
-    with node, node.stream() as s:
-        expect(not s.welcome.knows_feeds, "an earlier release announces reports")
-    node.binaries = BIN
-    with node:
-        expect_equal(report(node, part("x/A", 1, 1)).result, ANSWER.UNSUPPORTED, "the answer")
-        node.cli("cluster", "upgrade", "finish")
-        commit(node, part("x/A", 1, 1))

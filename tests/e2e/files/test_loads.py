@@ -13,7 +13,6 @@ from typing import Any, Callable, Iterator, NamedTuple
 
 import pytest
 
-import releases
 from sluice_cluster import Cluster
 from sluice_node import BIN, FULL, SEED, WAIT_S, WORK, Node, at_end, free_port
 
@@ -199,15 +198,6 @@ def test_a_correction_of_many_symbols_takes_one_withdrawal_and_keeps_the_order_o
     assert source.shown() == right
     grown = source.send(right + [Row(1)])
     assert (grown["accepted"], grown["duplicates"]) == (1, 1200) and "warning" not in grown["said"]
-
-
-@releases.needs_releases
-def test_a_sender_that_does_not_compare_cannot_double_a_replaced_file(node: Node) -> None:
-    source, right = Source(node), [Row(0), Row(1), Row(2)]
-    source.send([Row(0, price=9), Row(1), Row(2, price=9)])
-    source.send(right, "--replace")
-    summary = source.send(right, code=1, binaries=releases.earlier("0.5", "sluice"))
-    assert summary["refused_by_reason"] == {"WITHDRAWN": 1} and source.shown() == right  # L5
 
 
 def test_a_row_with_its_own_id_can_move_within_the_cover_but_not_into_it(node: Node) -> None:

@@ -13,6 +13,7 @@ import shutil
 import subprocess
 import sys
 import tarfile
+import time
 
 import pytest
 import requests
@@ -22,7 +23,6 @@ import proof_rig
 import archive_rig
 import released_commands
 import released_requests
-import releases
 import sluice
 import table_rig
 from flow_rig import execution
@@ -147,56 +147,6 @@ def test_long_list(commit: str) -> None:
         for where in (), ("--dir", node.data):
             rows = node.cli("query", "--format", "json", *where).stdout.splitlines()
             expect_equal({json.loads(row)["source"] for row in rows}, {"s260", "filler"}, "the sources")
-
-
-@releases.needs_releases
-def test_release_0_6_refuses_a_long_list() -> None:
-    """it fails, and does not show the events that the 257th withdrawal hides"""
-    node = kept_node(unpacked("format-withdrawals-many", "long_list")[0], 1)
-    done = subprocess.run([releases.earlier("0.6", "sluice") + "/sluice", "query", "--dir", node.data],
-                          capture_output=True, timeout=WAIT_S, check=False)
-    expect(done.returncode == 1 and not done.stdout and b"Bad message" in done.stderr, done)
-
-
-def test_a_long_list_waits_for_the_upgrade() -> None:
-    """a node that can still go back to release 0.6 takes 256 withdrawals, and no replacement stops halfway"""
-    home = unpacked("format-withdrawals-narrow", "narrow")[0]  # it has two withdrawals
-    with kept_node(home, 1) as node:
-        def replace(symbols: int, price: int, code: int = 0) -> bytes:
-            with open(home + "/day.csv", "w", encoding="ascii") as f:
-                f.write("time,symbol,price,size\n")
-                f.writelines(f"2024-01-02T10:00:00Z,S{n},{price},1\n" for n in range(symbols))
-            return node.cli("send", f.name, "--replace", "--address", f"{node.host}:{node.port}", code=code).stderr
-
-        replace(256, 1)
-        expect(b"nothing was changed" in replace(255, 2, code=1), "one too many")
-        replace(254, 2)
-        record = "1-%d" % stored(node.port, [trade("x", b"1")], host=node.host).index
-        add = "withdraw", "add", "x", record, record, "--yes"
-        expect(b"sluice cluster upgrade finish" in node.cli(*add, code=4).stderr, "the remedy")
-        node.cli("cluster", "upgrade", "finish")
-        node.cli(*add)
-
-
-def test_narrow_withdrawals_wait_for_the_upgrade() -> None:
-    """a node that can still go back to release 0.5 withdraws only whole sources"""
-    with kept_node(unpacked("format-withdrawals", "withdrawn")[0], 1) as node:
-        record = "1-%d" % stored(node.port, [trade("x", b"1"), trade("y", b"1")], host=node.host).index
-        narrow = "withdraw", "add", "x", record, record, "--yes", "--type", "trade"
-        expect(b"sluice cluster upgrade finish" in node.cli(*narrow, code=4).stderr, "the remedy")
-        node.cli("withdraw", "add", "y", record, record, "--yes")
-        node.cli("cluster", "upgrade", "finish")
-        node.cli(*narrow)
-
-
-def test_withdrawals_wait_for_the_upgrade():
-    """a node that can still go back to release 0.4 withdraws nothing"""
-    with kept_node(unpacked("release-0.4", "one")[0], 1) as node:
-        record = "1-%d" % stored(node.port, [trade("wrong", b"1")], host=node.host).index
-        said = node.cli("withdraw", "add", "wrong", record, record, "--yes", code=4).stderr
-        expect(b"sluice cluster upgrade finish" in said, said)
-        node.cli("cluster", "upgrade", "finish")
-        node.cli("withdraw", "add", "wrong", record, record, "--yes")
 
 
 @released("one.tar.xz")
@@ -709,16 +659,31 @@ def test_lost(commit, source):
 
 @released("three.tar.xz")
 def test_three(commit):
-    """three nodes, one of which was behind: they have the same log again, and go on"""
+    """the stopped upgrade of three nodes, one of which was behind: two write the formats of 0.8 at once, the third
+    gets the same log, and the finish brings the newest formats"""
     _, expected = unpacked(commit, "three")
     cluster = KeptCluster("three", 3)
-    cluster.start()
+    cluster[1].launch()
+    cluster[2].start()
+    cluster.leader()
+    bar = ev.Event(type=ev.BAR, source="new", id=b"2", symbol="S" * 80, timestamp_ns=time.time_ns(),
+                   bar={"length_ns": 1}).SerializeToString()
+    cluster[1].insist("config", "set", "audit.tree", "on")
+    record = "1-%d" % stored(cluster[2].port, [trade("wrong", b"1")], host=cluster[2].host).index
+    stored(cluster[2].port, [bar], host=cluster[2].host)
+    cluster[1].insist("withdraw", "add", "wrong", record, record, "--yes", "--type", "trade")
+    cluster[3].start()
     cluster.healthy()
+    cluster[3].insist("cluster", "upgrade", "finish")
+    cluster.together()
+    cluster[3].insist("config", "set", "time.zone", "UTC")
     with cluster[3].stream() as s:
         expect_equal(s.batch([trade("new", b"1")]).accepted, 1, "a new event")
     cluster.together()
     for m in cluster:
         events = holds(m, expected)
+        expect_equal([m.cli("query", "--source", source, "--count").stdout for source in ("new", "wrong")],
+                     [b"2\n", b"0\n"], "the new events")
     known_again(cluster[2], events)
     cluster.stop()
     for m in cluster:

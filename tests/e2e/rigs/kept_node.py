@@ -8,14 +8,23 @@ import contextlib
 import hashlib
 import json
 import os
+import shutil
 import socket
+import tarfile
 import time
 from collections.abc import Iterator
 
 import sluice
 from sluice_cluster import Cluster
-from sluice_node import (WORK, Node, admin, batch_bytes, client_frame, ev, expect, field, number_field, trade,
+from sluice_node import (ROOT, WORK, Node, admin, batch_bytes, client_frame, ev, expect, field, number_field, trade,
                          wait_until, wire)
+
+
+def take_log(node: Node, release: str) -> None:
+    """Gives a new node the data directory of a release's sample."""
+    with tarfile.open(os.path.join(ROOT, "tests/released/release-%s/one.tar.xz" % release)) as archive:
+        archive.extractall(node.data + "-sample")
+    shutil.copytree(node.data + "-sample/one/data", node.data, dirs_exist_ok=True)
 
 
 def events_of(node, count=None):

@@ -1,24 +1,23 @@
-"""releases.py - builds the released commits from the repository's history, into build/earlier.
+"""releases.py - builds the previous release from the repository's history, into build/earlier.
 
-That takes minutes, so the cases that need them run only with SLUICE_RELEASES=1, and have the mark `needs_releases`.
-As a program it builds the versions in its arguments, or all, so that no test spends its time on that.
-SLUICE_WITHOUT_RELEASE names a version that is not built, and whose cases are skipped.
+That takes minutes, so the cases that need it run only with SLUICE_RELEASES=1, and have the mark `needs_releases`.
+As a program it only builds, so that no test spends its time on that.
 """
 import fcntl
 import os
 import subprocess
-import sys
 
 import pytest
 
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "../../.."))
 with open(os.path.join(ROOT, "tests/released/releases.txt"), encoding="ascii") as listing:
     COMMITS = dict(line.split() for line in listing if not line.startswith("#"))
+PREVIOUS = list(COMMITS)[-1]
 
 
 def why_not_built():
     """Why the releases cannot be built here, or an empty text."""
-    if subprocess.run(["git", "-C", ROOT, "cat-file", "-e", COMMITS["0.1"]], capture_output=True,
+    if subprocess.run(["git", "-C", ROOT, "cat-file", "-e", COMMITS[PREVIOUS]], capture_output=True,
                       check=False).returncode:
         return "earlier releases are built from the repository's history, which is not here"
     if not os.path.exists("/usr/share/llhttp/llhttp.c"):
@@ -28,16 +27,14 @@ def why_not_built():
 
 NOT_ASKED_FOR = "needs the programs of an earlier release, which SLUICE_RELEASES=1 builds"
 WHY_SKIPPED = why_not_built() if os.environ.get("SLUICE_RELEASES") == "1" else NOT_ASKED_FOR
-LEFT_OUT = os.environ.get("SLUICE_WITHOUT_RELEASE")
 needs_releases = pytest.mark.skipif(bool(WHY_SKIPPED), reason=WHY_SKIPPED)
 
 
 def earlier(version, program="sluiced"):
-    """The binaries of a release, such as "0.4"."""
+    """The binaries of the previous release. A case names it, so that the next release finds the cases to renew."""
+    assert version == PREVIOUS, "only the previous release is built"
     if WHY_SKIPPED:
         pytest.skip(WHY_SKIPPED)
-    if version == LEFT_OUT:
-        pytest.skip(NOT_ASKED_FOR)
     return build(COMMITS[version], program)
 
 
@@ -58,6 +55,4 @@ def build(commit, program="sluiced"):
 
 
 if __name__ == "__main__" and not why_not_built():
-    for release in sys.argv[1:] or COMMITS:
-        if release != LEFT_OUT:
-            build(COMMITS[release])
+    build(COMMITS[PREVIOUS])

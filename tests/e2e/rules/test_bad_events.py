@@ -3,9 +3,8 @@ import json
 
 import pytest
 
-from releases import earlier, needs_releases
 from rule_rig import QUICK, check_order, ids, put, reaches, send
-from sluice_node import BIN, Node, Stream, expect_equal, trade
+from sluice_node import Node, Stream, expect_equal, trade
 from target_servers import Nats, Webhook
 
 STAYS_OPEN = {"pause": "1h"}
@@ -135,19 +134,3 @@ def test_change_of_concurrency():
         reaches(node, name, delivered=102, failed=0)
         expect_equal(sorted(ids(hook.taken)), [*range(100), 199, 249], "delivered")
         check_order(hook.taken)
-
-
-@needs_releases
-def test_passing_waits_for_the_upgrade():
-    """a leader of 0.3 would forget which events have passed"""
-    old = Node("upgraded")
-    old.binaries = earlier("0.3")
-    old.start()
-    old.stop()
-    old.binaries = BIN
-    with old, Picky([0]) as hook:
-        for name, delivered in ("before", 0), ("after", 1):
-            put(old, name, name, {"webhook": hook.url}, retry=QUICK, breaker={**STAYS_OPEN, "failures": 3})
-            send(old, name, [0, 1])
-            reaches(old, name, deadLetters=1, delivered=delivered, breaker="closed" if delivered else "open")
-            old.cli("cluster", "upgrade", "finish")

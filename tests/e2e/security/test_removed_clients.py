@@ -12,7 +12,6 @@ import botocore.credentials
 import requests
 
 from job_rig import hold, holdable, release
-from releases import earlier, needs_releases
 from sluice_cluster import Cluster, Pki
 from sluice_node import BIN, WAIT_S, WORK, Node, Stream, admin, frames, free_port, varint, wait_until, wire
 from token_issuer import AUDIENCE, ISSUER, Key, key_set
@@ -195,28 +194,6 @@ def test_a_removed_node_accepts_no_token_but_a_member_without_a_leader_does() ->
     alone.stop()
     alone.start()
     assert get(alone, "bob") == 200 and get(removed, "bob") == 503
-    cluster.stop()
-
-
-@needs_releases
-def test_edits_beside_nodes_of_the_last_release() -> None:
-    cluster = Cluster("mixed", tls=False)
-    new, old, other = cluster
-    old.binaries = other.binaries = earlier("0.5")
-    both = entry("ann", "reader") + entry("bob", "reader")
-    begin(cluster, both)
-    give(new, "")
-    wait_until(lambda: holds_back(new, new), "the edit is held")
-    give(new, entry("ann", "reader"))
-    wait_until(lambda: get(old, "bob") == 401, "an ordinary removal spreads")
-    give(new, both)
-    wait_until(lambda: get(old, "bob") == 200, "the old voters agree with the return")
-    for binaries in (old.binaries, BIN):
-        new.stop()
-        new.binaries = binaries
-        new.start()
-        wait_until(lambda: not problems(new, "identities_differ"), "the nodes have the same identities")
-        assert get(new, "ann") == get(new, "bob") == 200
     cluster.stop()
 
 

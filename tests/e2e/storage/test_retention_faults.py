@@ -159,7 +159,7 @@ class Run:
 
 def run(nodes):
     r = Run(nodes)
-    r.prune()  # the first time needs all nodes
+    r.prune()
     steps = [r.send, r.prune, r.prune, r.go_or_come, r.go_or_come] + [r.change_region] * (nodes > 3)
     for _ in range(STEPS):
         step = chance.choice(steps)

@@ -54,7 +54,7 @@ static void upload(int edition, const char *own)
 static int mend(const char *own, bool is_oldest)
 {
     t.own = own;
-    return days_mend(&t.days, DAY, is_oldest, true);
+    return days_mend(&t.days, DAY, is_oldest);
 }
 
 static void lose(const char *name)

@@ -269,26 +269,6 @@ static void a_late_block_is_sent_and_answered_alone(void **state)
     assert_int_equal(t.c->engine->forward.late, 0);
 }
 
-static void a_leader_of_an_older_build_gets_it_among_the_others(void **state)
-{
-    (void)state;
-    node_rig_start(false);
-    node_rig_follow(OTHER);
-    t.others_are_old = true;
-    submit(0, false);
-    submit(1, true);
-    submit(2, false);
-    assert_int_equal(t.posts, 3);
-    for (unsigned i = 0; i < 3; i++)
-        assert_int_equal(place_of(i), (i + 1) | (i == 0 ? PEER_PLACE_FIRST : 0));
-    answer(1, PEER_AGAIN); /* all that wait are sent again */
-    node_rig_later_ms(20);
-    assert_int_equal(t.posts, 6);
-    for (unsigned i = 0; i < 3; i++)
-        answer(i, PEER_DECIDED);
-    (void)home(2, home(1, home(0, 0)));
-}
-
 static void nothing_is_allocated_for_a_look_up(void **state)
 {
     (void)state;
@@ -323,7 +303,6 @@ int main(void)
         TEST(an_app_that_is_closed_gives_all_back),
         TEST(late_blocks_of_another_node_have_no_place),
         TEST(a_late_block_is_sent_and_answered_alone),
-        TEST(a_leader_of_an_older_build_gets_it_among_the_others),
         TEST(nothing_is_allocated_for_a_look_up),
     };
 

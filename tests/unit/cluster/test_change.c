@@ -649,24 +649,20 @@ static void a_node_that_was_added_starts_again_with_its_log(void **state)
     assert_int_equal(role_at(4, 4), MEMBER_VOTER);
 }
 
-/* It would refuse the log. Fields that its status lacks count as UNKNOWN. */
-static void a_node_of_an_earlier_release_gets_no_log_that_it_does_not_know(void **state)
+static void a_node_of_the_previous_release_joins_only_during_a_rolling_upgrade(void **state)
 {
-    const sluice_v1_NodeStatus s = { .node = 4, .region = 1 };
-    const uint64_t empty = 0;
+    sluice_v1_NodeStatus s = { .node = 4, .region = 1, .directory_id = { 4 } };
     struct cluster *c = regions_node[wait_leader()].c;
-    struct proposal *p = proposal_new(LOG_POSITIONS, &empty, sizeof empty);
     struct member m;
 
     (void)state;
-    assert_non_null(node_newcomer(c, 4, "h:7004", &s, &m)); /* it would skip log.packs */
-    c->engine->genesis.packs = false; /* as if that release had begun the cluster */
-    assert_null(node_newcomer(c, 4, "h:7004", &s, &m));
-    assert_non_null(p);
-    assert_int_equal(propose_entry(c, p), 0);
-    for (unsigned ms = 0; ms < WAIT_MS && c->engine->positions_index == 0; ms++)
-        regions_turn();
-    assert_non_null(node_newcomer(c, 4, "h:7004", &s, &m));
+    for (uint16_t writes = PEER_VERSION_MIN - 1; writes <= PEER_VERSION_MAX; writes++) {
+        atomic_store(&c->writes, writes);
+        s.peer_version = PEER_VERSION_MIN;
+        assert_int_equal(node_newcomer(c, 4, "h:7004", &s, &m) == NULL, writes == PEER_VERSION_MIN);
+        s.peer_version = PEER_VERSION_MAX;
+        assert_null(node_newcomer(c, 4, "h:7004", &s, &m));
+    }
 }
 
 int main(void)
@@ -695,7 +691,7 @@ int main(void)
         test(most_of_the_voters_have_to_answer_a_failover_in_their_own_region),
         test(the_log_says_what_was_asked_by_whom_and_how_it_went),
         test(a_node_that_was_added_starts_again_with_its_log),
-        test(a_node_of_an_earlier_release_gets_no_log_that_it_does_not_know),
+        test(a_node_of_the_previous_release_joins_only_during_a_rolling_upgrade),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -613,26 +613,6 @@ static void reads_share_what_they_put_into_the_log(void **state)
                     1 + (clock_monotonic_ns() - begun) / (50 * NS_PER_MS));
 }
 
-static void entries_about_streams_wait_for_the_upgrade(void **state)
-{
-    sluice_v1_NodeRequest r = { .which_body = sluice_v1_NodeRequest_gaps_tag,
-                                .body.gaps.size = sizeof(struct gaps_head) };
-    sluice_v1_NodeReply reply;
-
-    test_app_start(&t);
-    atomic_store(&t.cluster->writes, PEER_VERSION_STREAMS - 1);
-    for (struct gaps_head h = { .kind = GAPS_RECONCILED }; h.kind >= GAPS_ACCEPT; h.kind--) {
-        memcpy(r.body.gaps.bytes, &h, sizeof h);
-        assert_int_equal(cluster_ask(t.cluster, &r, 10 * NS_PER_S, &reply),
-                         h.kind == GAPS_ACCEPT ? 0 : -EOPNOTSUPP);
-    }
-    atomic_store(&t.cluster->writes, PEER_VERSION_GAP_ROOM - 1);
-    for (struct gaps_head h = { .kind = GAPS_WIDEN }; h.kind <= GAPS_EXPIRE; h.kind++) {
-        memcpy(r.body.gaps.bytes, &h, sizeof h);
-        assert_int_equal(cluster_ask(t.cluster, &r, 10 * NS_PER_S, &reply), -EOPNOTSUPP);
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -657,7 +637,6 @@ int main(void)
         T(stopping_commits_and_answers_what_was_handed_over),
         T(a_cluster_of_one_does_not_grow_to_two_and_its_log_says_that_it_was_asked),
         T(reads_share_what_they_put_into_the_log),
-        T(entries_about_streams_wait_for_the_upgrade),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -632,7 +632,7 @@ static void a_compressed_body_is_decompressed_or_refused(void **state)
     free(to);
 }
 
-static void an_older_node_is_asked_for_what_it_knows(void **state)
+static void a_fetch_keeps_its_flags_and_its_coding(void **state)
 {
     struct peer_fetch m = { .from = 7,
                             .to = 9,
@@ -642,17 +642,12 @@ static void an_older_node_is_asked_for_what_it_knows(void **state)
                             .proves = true,
                             .settled = true,
                             .coding = FETCH_LEAN };
-    uint64_t body[2][PEER_FETCH_BYTES / 8];
+    uint64_t body[PEER_FETCH_BYTES / 8];
 
     (void)state;
-    peer_fetch_put((uint8_t *)body[0], &m);
-    assert_null(peer_fetch_get(&m, body[0], sizeof body[0]));
+    peer_fetch_put((uint8_t *)body, &m);
+    assert_null(peer_fetch_get(&m, body, sizeof body));
     assert_true(m.more && m.recovers && m.proves && m.settled && m.coding == FETCH_LEAN);
-    peer_fetch_plain((uint8_t *)body[1], body[0]);
-    assert_null(peer_fetch_get(&m, body[1], sizeof body[1]));
-    assert_true(m.from == 7 && m.to == 9 && m.bytes == 100 && m.more);
-    assert_false(m.recovers || m.proves || m.settled);
-    assert_int_equal(m.coding, FETCH_PLAIN);
 }
 
 static void a_body_that_cannot_be_is_refused(void **state)
@@ -728,7 +723,7 @@ int main(void)
         cmocka_unit_test(what_cannot_be_sent_now_is_sent_later_or_not_at_all),
         cmocka_unit_test(who_is_silent_is_followed_by_others_and_a_limit_is_kept),
         cmocka_unit_test(a_compressed_body_is_decompressed_or_refused),
-        cmocka_unit_test(an_older_node_is_asked_for_what_it_knows),
+        cmocka_unit_test(a_fetch_keeps_its_flags_and_its_coding),
         cmocka_unit_test(a_body_that_cannot_be_is_refused),
         cmocka_unit_test(a_message_from_before_what_the_engine_remembers_is_answered),
     };

@@ -1,6 +1,6 @@
 /*
- * test_quantity.c - numbers, sizes, durations and switches, and how settings and mappings keep the
- * newer spellings from nodes of earlier releases.
+ * test_quantity.c - numbers, sizes, durations and switches, and the one spelling in which a
+ * setting is stored.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -14,7 +14,6 @@
 
 #include "config/quantity.h"
 #include "config/settings/settings_spelling.h"
-#include "import/mapping/mapping.h"
 #include "tests/lib/config_file.h"
 #include "tests/lib/settings_rig.h"
 
@@ -152,44 +151,6 @@ static void a_setting_is_stored_as_earlier_releases_read_it(void **state)
     }
 }
 
-static bool needs_all_nodes(const char *word)
-{
-    char text[200], error[MAPPING_ERROR_BYTES];
-    struct mapping *m;
-    bool needs;
-
-    snprintf(text, sizeof text,
-             "fields: {type: {value: trade}, price: p, venue: {from: v, optional: %s}}", word);
-    if (mapping_compile(&m, "m.yaml", text, strlen(text), error) < 0)
-        fail_msg("%s", error);
-    needs = mapping_needs_finish(m);
-    mapping_free(m);
-    return needs;
-}
-
-static void a_join_that_skips_empty_parts_needs_release_0_5(void **state)
-{
-    for (int skips = 0; skips <= 1; skips++) {
-        char text[200], error[MAPPING_ERROR_BYTES];
-        struct mapping *m;
-
-        snprintf(text, sizeof text,
-                 "fields: {type: {value: trade}, price: p, symbol: {join: [a, b]%s}}",
-                 skips ? ", empty: skip" : "");
-        if (mapping_compile(&m, "m.yaml", text, strlen(text), error) < 0)
-            fail_msg("%s", error);
-        assert_int_equal(mapping_needs_release_0_5(m), skips);
-        mapping_free(m);
-    }
-}
-
-static void a_mapping_with_a_newer_spelling_needs_this_release(void **state)
-{
-    assert_false(needs_all_nodes("True"));
-    assert_true(needs_all_nodes("yes"));
-    assert_true(needs_all_nodes("0"));
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -200,8 +161,6 @@ int main(void)
         cmocka_unit_test(a_switch_has_four_spellings_for_each_position),
         cmocka_unit_test(the_configuration_takes_units_and_all_switches),
         cmocka_unit_test(a_setting_is_stored_as_earlier_releases_read_it),
-        cmocka_unit_test(a_join_that_skips_empty_parts_needs_release_0_5),
-        cmocka_unit_test(a_mapping_with_a_newer_spelling_needs_this_release),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

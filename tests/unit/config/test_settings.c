@@ -539,57 +539,16 @@ static void values_are_listed_in_one_form(void **state)
     settings_rebuild(&s);
 }
 
-static void a_key_needs_the_version_of_its_family_or_of_its_type(void **state)
+static void only_the_keys_of_this_release_are_new(void **state)
 {
-    static const struct {
-        const char *key;
-        uint16_t version;
-    } cases[] = {
-        { "class.trade", 0 },
-        { "shadow", 0 },
-        { "type.bar", 0 },
-        { "skew.past_ms", 0 },
-        { "source.10.0.0.0/8", 0 },
-        { "risk.memory_events", 5 },
-        { "risk.price", 5 },
-        { "risk.size", 5 },
-        { "risk.spread", 5 },
-        { "risk.book", 5 },
-        { "retention.days", 5 },
-        { "retention.days.trade", 5 },
-        { "retention.bytes", 5 },
-        { "retention.disk_percent", 5 },
-        { "envelope.source", 7 },
-        { "log.packs", 7 },
-        { "class._other", 7 },
-        { "shadow.admit._other", 7 },
-        { "retention.days._other", 7 },
-        { "gaps.producers", 8 },
-        { "gaps.wait_ms", 8 },
-        { "class.bar", 9 },
-        { "shadow.admit.bar", 9 },
-        { "durability._bar", 9 },
-        { "retention.days.bar", 9 },
-        { "audit.tree", 10 },
-        { "audit.reads", 10 },
-        { "time.zone", 16 },
-        { "bars.conditions", 16 },
-    };
-
-    settings_init(&s);
-    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        if (settings_version(&s, cases[i].key) != cases[i].version)
-            fail_msg("%s: %u", cases[i].key, settings_version(&s, cases[i].key));
-    }
-    assert_int_equal(settings_apply(&s, "type.bar", "70"), 0); /* now it is a user's type */
-    assert_int_equal(settings_version(&s, "class.bar"), 0);
-    assert_int_equal(settings_version(&s, "class._bar"), 9);
+    assert_true(settings_is_new("time.zone") && settings_is_new("bars.conditions"));
+    assert_false(settings_is_new("shadow.admit.bar") || settings_is_new("audit.tree"));
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_key_needs_the_version_of_its_family_or_of_its_type),
+        cmocka_unit_test(only_the_keys_of_this_release_are_new),
         cmocka_unit_test_setup(defaults_are_as_documented, set_up),
         cmocka_unit_test_setup(durability_has_a_floor_for_each_type, set_up),
         cmocka_unit_test_setup(events_are_kept_by_type_as_long_as_the_settings_say, set_up),

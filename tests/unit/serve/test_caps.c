@@ -42,15 +42,15 @@ static void rows_that_give_way_are_no_problem(void **state)
     static struct cluster_gaps g;
     struct caps caps = { 0 };
 
-    g.runs = CLUSTER_RUNS_MAX + CLUSTER_NARROW_STREAMS_MAX;
+    g.runs = CLUSTER_RUNS_MAX + CLUSTER_STREAMS_MAX;
     g.feeds = CLUSTER_FEEDS_MAX;
     for (uint32_t i = CLUSTER_RUNS_MAX; i < g.runs; i++)
         g.run[i].unit = sluice_v1_GapUnit_NUMBERS;
-    caps_count_gaps(&caps, &g, false, 1);
+    caps_count_gaps(&caps, &g, 1);
     assert_int_equal(problems(&caps), 3); /* producers that have just sent count, too */
-    caps_count_gaps(&caps, &g, false, STREAMS_IDLE_NS);
+    caps_count_gaps(&caps, &g, STREAMS_IDLE_NS);
     assert_int_equal(problems(&caps), 2); /* streams and feeds */
-    caps_count_gaps(&caps, &g, false, STREAMS_IDLE_NS + 1);
+    caps_count_gaps(&caps, &g, STREAMS_IDLE_NS + 1);
     assert_int_equal(problems(&caps), 0);
 }
 

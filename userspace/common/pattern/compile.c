@@ -224,14 +224,6 @@ bool pattern_asks_for(const struct pattern *p, const char *member)
 
 bool pattern_is_of_envelope(const struct pattern *p) { return p->is_of_envelope; }
 
-bool pattern_is_recent(const struct pattern *p)
-{
-    for (unsigned m = 0; m < event_members(); m++)
-        if (event_member_is_extra(m) && object_asks_for(&p->top, (int)m))
-            return true;
-    return p->is_of_envelope;
-}
-
 void pattern_free(struct pattern *p)
 {
     struct memory *m;

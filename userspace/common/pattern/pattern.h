@@ -40,8 +40,6 @@ void pattern_free(struct pattern *p);
 
 /* Is it for the envelope of events? */
 bool pattern_is_of_envelope(const struct pattern *p);
-/* Does it look at the envelope or into Event.extra, which earlier releases do not know? */
-bool pattern_is_recent(const struct pattern *p);
 
 /* Has the pattern a condition for this member of an event's top? For PATTERN_OF_EVENTS alone. */
 bool pattern_asks_for(const struct pattern *p, const char *member);

@@ -410,13 +410,7 @@ static void turn(struct worker *w)
     if (w->now_unix_ns < w->stages.backlog.until_ns) /* the clock was set back */
         w->stages.backlog.until_ns = 0;
     w->stages.late_before_ns = late_before_ns(w);
-    w->stages.old_member =
-        atomic_load_explicit(&cluster_common(w->link)->old_member, memory_order_relaxed);
-    w->stages.member_without_bars =
-        atomic_load_explicit(&cluster_common(w->link)->member_without_bars, memory_order_relaxed);
     w->stages.arrival = DESC_NATIVE;
-    w->stages.omits_arrival = atomic_load_explicit(&cluster_common(w->link)->member_without_audit,
-                                                   memory_order_relaxed) != 0;
     control(w);
     watch_flood(w);
     (void)blocks_collect(w);

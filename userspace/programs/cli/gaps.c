@@ -19,7 +19,6 @@
 #include "cli/common/times.h"
 #include "cli/print/columns.h"
 #include "cluster/disk/tiers.h"
-#include "net/fault.h"
 #include "store/gaps/gaps_json.h"
 #include "store/gaps/list.h"
 #include "query/engine/parts.h"
@@ -278,19 +277,6 @@ static int read_request(const struct gaps_options *o, sluice_v1_GapsRequest *ret
                : rc;
 }
 
-static void print_why_untracked(const struct gaps_options *o)
-{
-    const char *why = "no tracked producer has sent a batch: see the setting gaps.producers";
-    sluice_v1_StatusResponse *s = cli_alloc(sizeof *s);
-    struct status_list list = { 0 };
-
-    if (o->dir == NULL)
-        (void)cli_status_and_list(&o->common, s, &list);
-    puts(status_list_find_note(&list, FAULT_KIND(GAPS_UNTRACKED)) ?: why);
-    status_list_fini(&list);
-    free(s);
-}
-
 /* Finds out whether the node knows enough of its log to say that there is no gap. */
 static int check_node(const struct gaps_options *o, uint64_t to_ns, bool *ret_is_sure)
 {
@@ -340,7 +326,7 @@ static int list(const struct gaps_options *o)
     else if (json_integer_value(json_object_get(json_object_get(all, "totals"), "producers")) ==
                  0 &&
              json_integer_value(json_object_get(json_object_get(all, "totals"), "streams")) == 0)
-        print_why_untracked(o);
+        puts("no tracked producer has sent a batch: see the setting gaps.producers");
     else if (is_filtered(o))
         puts(o->runs ? "there is no such producer" : "there are no such gaps");
     else

@@ -23,7 +23,7 @@ struct archive_facts {
     const struct catalog *catalog;
     uint64_t first, base, settled, archived; /* as in struct cluster_tiers */
     uint64_t first_kept;                     /* the same */
-    uint64_t lost;                           /* the same; UINT64_MAX if the log cannot record it */
+    uint64_t lost;                           /* the same */
     uint64_t kept;                           /* it is applied here, and all regions have it */
     uint64_t head_first;                     /* the log's first record, by the bucket's head */
     uint64_t freed;                          /* the last ARCHIVE_FREE of this run */

@@ -81,7 +81,7 @@ static int look_at_log(struct archiver *a)
     f->settled = t.settled;
     f->archived = t.archived;
     f->awaited = awaited;
-    f->lost = cluster_writes(a->cluster, PEER_VERSION_FINISH) ? t.lost : UINT64_MAX;
+    f->lost = t.lost;
     f->local_bytes = t.segment_bytes + t.pack_bytes;
     f->leads = t.leads;
     f->runs_short = runs_short;

@@ -528,8 +528,6 @@ static int check(struct loss *l, uint64_t record)
     struct archiver *a = l->a;
     char why[BUCKET_WHY_BYTES];
 
-    if (!cluster_writes(a->cluster, PEER_VERSION_FINISH))
-        return FAIL(l->call, -EOPNOTSUPP, "%s", cluster_lack(CLUSTER_UNFINISHED).text);
     if (bucket_gate(a->bucket) != BUCKET_OPEN)
         return FAIL(l->call, -EROFS, "this node may not write to the bucket: see its status");
     l->members = cluster_members(a->cluster, ANSWER_NS, l->member, l->reply);

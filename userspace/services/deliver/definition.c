@@ -380,20 +380,6 @@ char *rule_definition_json(const struct rule_definition *d, bool for_log)
     return json_of(&group, 0, &unused);
 }
 
-const char *rule_recent_part(const struct rule_definition *d)
-{
-    if (d->flow.machine != NULL)
-        return "a flow";
-    if (yaml_child(d->node, "shape") != NULL)
-        return "the key shape";
-    if (d->pattern != NULL && pattern_is_recent(d->pattern))
-        return "a pattern for the envelope or for extra";
-    for (unsigned role = 0; role < TARGET_ROLES; role++)
-        if (d->target[role].spec.has_recent_field)
-            return "a template with fields of the envelope or of extra";
-    return NULL;
-}
-
 const char *rule_newest_key(const struct rule_definition *d)
 {
     for (unsigned i = 0; i < RULE_TARGETS_MAX; i++) {

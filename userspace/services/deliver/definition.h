@@ -60,9 +60,6 @@ void rule_definition_fini(struct rule_definition *d); /* accepts a zeroed one */
  * are left out. */
 char *rule_definition_json(const struct rule_definition *d, bool for_log);
 
-/* Names a part of it that nodes before peer version 7 cannot read, or returns NULL. */
-const char *rule_recent_part(const struct rule_definition *d);
-
 /* Names a key of it that nodes before PEER_VERSION_DEFAULTS cannot read, or returns NULL. */
 const char *rule_newest_key(const struct rule_definition *d);
 

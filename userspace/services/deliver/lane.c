@@ -136,11 +136,10 @@ static bool weigh_attempt(struct runner *r, const struct ending *end, struct ite
     const struct rule_target *t = &r->definition.target[end->role];
     struct evidence *v = &r->evidence[end->role];
     const bool failed = o->result == TARGET_FAILED, is_extra = end->turn != TURN_REGULAR;
-    /* A failure_rate asks to spare a target that fails only now and then. A leader of release 0.3
-     * would erase the places of groups. With stated `attempts`, silence needs no test. */
+    /* A failure_rate asks to spare a target that fails only now and then. With stated
+     * `attempts`, silence needs no test. */
     const bool is_selective = failed && o->is_selective && t->breaker.share == 0 &&
-                              (o->blame != BLAME_SILENCE || t->retry.waits_out_outages) &&
-                              cluster_writes(r->host->config->cluster, PEER_VERSION_FINISH);
+                              (o->blame != BLAME_SILENCE || t->retry.waits_out_outages);
 
     assert(!is_selective || !progress);
     v->is_out = is_outage(r, end->role, item[0], o);

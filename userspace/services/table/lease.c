@@ -132,10 +132,9 @@ static void begin_term(struct lease *l, uint64_t term, uint64_t history)
     l->has_other_status = false;
 }
 
-static bool asks(const struct lease *l, const struct cluster_status *node)
+static bool asks(const struct cluster_status *node)
 {
-    return node->state == CLUSTER_LEADER || (node->state == CLUSTER_FOLLOWER && node->leader != 0 &&
-                                             cluster_writes(l->cluster, PEER_VERSION_TABLE_LEASE));
+    return node->state == CLUSTER_LEADER || (node->state == CLUSTER_FOLLOWER && node->leader != 0);
 }
 
 static int step(void *arg, struct job *j)
@@ -149,7 +148,7 @@ static int step(void *arg, struct job *j)
     bool was_over, has_grant, is_news;
 
     cluster_status(l->cluster, &node);
-    if (asks(l, &node))
+    if (asks(&node))
         find_origin(l, &node);
     else
         l->origin_due_ns = 0;
@@ -157,14 +156,14 @@ static int step(void *arg, struct job *j)
     pthread_mutex_lock(&j->thread.lock);
     memcpy(&before, &l->answer, sizeof before);
     was_over = l->is_over;
-    if (node.term != before.term || history != before.history || !asks(l, &node))
+    if (node.term != before.term || history != before.history || !asks(&node))
         begin_term(l, node.term, history);
     watch_table_job(l, offered_ns);
     make_offer(l, &node, history, &request.body.table);
     pthread_mutex_unlock(&j->thread.lock);
 
-    has_grant = asks(l, &node) &&
-                cluster_ask_node(l->cluster, node.leader, &request, ANSWER_NS, &reply) == 0;
+    has_grant =
+        asks(&node) && cluster_ask_node(l->cluster, node.leader, &request, ANSWER_NS, &reply) == 0;
 
     pthread_mutex_lock(&j->thread.lock);
     if (has_grant)
@@ -177,7 +176,7 @@ static int step(void *arg, struct job *j)
     /* The next step may end only after the lease. */
     l->is_over = job_stops(j) || l->until_ns < job_now_ns(j) + RENEW_NS + ANSWER_NS;
     is_news = was_over != l->is_over || memcmp(&before, &l->answer, sizeof before) != 0;
-    if (l->until_ns != UINT64_MAX && asks(l, &node))
+    if (l->until_ns != UINT64_MAX && asks(&node))
         job_due(j,
                 job_now_ns(j) + (l->is_over && l->answer.writer == node.node ? PACE_NS : RENEW_NS));
     pthread_mutex_unlock(&j->thread.lock);

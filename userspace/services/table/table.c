@@ -36,12 +36,10 @@ int table_access_open(struct access *a, struct table *t, char why[BUCKET_WHY_BYT
     return 0;
 }
 
-/* Of a table that is made now. While a node may go back to release 0.3, that must know it. */
+/* Of a table that is made now. */
 struct table_shape table_wanted_shape(const struct table *t)
 {
-    return cluster_writes(t->config.cluster, PEER_VERSION_FINISH)
-               ? (struct table_shape){ t->config.config->table.decimals, true }
-               : TABLE_SHAPE_FIRST;
+    return (struct table_shape){ t->config.config->table.decimals, true };
 }
 
 /* Release 0.8 cannot read the notes of split files. */

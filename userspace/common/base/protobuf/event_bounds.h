@@ -17,11 +17,4 @@
  * 1970, so a wrong unit is refused even where events may be of any year. */
 #define HISTORY_BEGINS_NS (365 * 86400 * NS_PER_S)
 
-/* The limits before PEER_VERSION_BARS. A cluster keeps to them while it has such a member. */
-#define EVENT_OLD_SYMBOL_BYTES_MAX   32u
-#define EVENT_OLD_TRADE_ID_BYTES_MAX 32u
-#define EVENT_OLD_VENUE_BYTES_MAX    8u
-#define EVENT_OLD_CURRENCY_BYTES_MAX 4u
-#define EVENT_OLD_LEVELS_MAX         50u
-
 #endif

@@ -252,8 +252,7 @@ static void list_envelope(const struct settings *s, const struct settings_family
 #define ROOM(name, member, lowest, highest)                                                        \
     {                                                                                              \
         .prefix = name, .set = settings_set_room, .list = list_number,                             \
-        .offset = offsetof(struct settings, member), .wide = true, .min = lowest, .max = highest,  \
-        .version = SINCE_BEGINS                                                                    \
+        .offset = offsetof(struct settings, member), .wide = true, .min = lowest, .max = highest   \
     }
 #define LIMIT(member, lowest, highest, at_first)                                                   \
     {                                                                                              \
@@ -264,7 +263,7 @@ static void list_envelope(const struct settings *s, const struct settings_family
 #define ENVELOPE(member)                                                                           \
     {                                                                                              \
         .prefix = "envelope." #member, .set = set_envelope, .list = list_envelope,                 \
-        .offset = offsetof(struct settings_envelope, member), .version = SINCE_FLOWS               \
+        .offset = offsetof(struct settings_envelope, member)                                       \
     }
 #define FAMILY(key, name, ...)                                                                     \
     {                                                                                              \
@@ -284,22 +283,22 @@ static const struct settings_family families[] = {
     NUMBER("region.wait_ms", region_wait_ms, 10, 30000, 2000),
     NUMBER("region.stop_after_s", region_stop_after_s, 0, 86400, 0),
     NUMBER("ingest.paused", ingest_paused, 0, 1, 0),
-    NUMBER("risk.memory_events", risk_memory_events, 16, 65536, 128, .version = SINCE_RISK),
-    NUMBER("risk.price", risk_price, 0, 100, 100, .version = SINCE_RISK),
-    NUMBER("risk.size", risk_size, 0, 100, 60, .version = SINCE_RISK),
-    NUMBER("risk.spread", risk_spread, 0, 100, 80, .version = SINCE_RISK),
-    NUMBER("risk.book", risk_book, 0, 100, 50, .version = SINCE_RISK),
-    NUMBER("retention.days", retention_days, 0, SETTINGS_DAYS_MAX, 0, .version = SINCE_BEGINS),
-    FAMILY("retention.days.", days, .version = SINCE_BEGINS),
+    NUMBER("risk.memory_events", risk_memory_events, 16, 65536, 128),
+    NUMBER("risk.price", risk_price, 0, 100, 100),
+    NUMBER("risk.size", risk_size, 0, 100, 60),
+    NUMBER("risk.spread", risk_spread, 0, 100, 80),
+    NUMBER("risk.book", risk_book, 0, 100, 50),
+    NUMBER("retention.days", retention_days, 0, SETTINGS_DAYS_MAX, 0),
+    FAMILY("retention.days.", days),
     ROOM("retention.bytes", retention_bytes, 64ull << 20, 1ull << 60),
     ROOM("retention.disk_percent", retention_disk_percent, 50, 95),
-    FAMILY("log.packs", packs, .version = SINCE_PACKS),
-    FAMILY("audit.tree", packs, .version = SINCE_AUDIT),
-    FAMILY("gaps.producers", producers, .version = SINCE_GAPS),
-    NUMBER("gaps.wait_ms", gaps_wait_ms, 10, 3600000, 1000, .version = SINCE_GAPS),
-    FAMILY("audit.reads", reads, .version = SINCE_AUDIT),
-    FAMILY("time.zone", zone, .version = SINCE_DEFAULTS),
-    FAMILY("bars.conditions", conditions, .version = SINCE_DEFAULTS),
+    FAMILY("log.packs", packs),
+    FAMILY("audit.tree", packs),
+    FAMILY("gaps.producers", producers),
+    NUMBER("gaps.wait_ms", gaps_wait_ms, 10, 3600000, 1000),
+    FAMILY("audit.reads", reads),
+    FAMILY("time.zone", zone, .is_new = true),
+    FAMILY("bars.conditions", conditions, .is_new = true),
     ENVELOPE(source),
     ENVELOPE(detail_type),
     ENVELOPE(account),
@@ -359,19 +358,12 @@ static const char *within_shadow(const char *key)
     return strncmp(key, SETTINGS_SHADOW_PREFIX, bytes) == 0 ? key + bytes : key;
 }
 
-uint16_t settings_version(const struct settings *s, const char *key)
+bool settings_is_new(const char *key)
 {
-    static const uint16_t of_type[SETTINGS_TYPES] = {
-        [SETTINGS_BAR] = SINCE_BARS, [SETTINGS_OTHER] = SINCE_FLOWS
-    };
-    const char *within = within_shadow(key);
-    const struct settings_family *f = family_of(within);
-    int type;
+    const struct settings_family *f = family_of(within_shadow(key));
 
     assert(f != NULL);
-    /* A key may end with a type that is younger than its family. type.NAME makes a new one. */
-    type = f->set != set_type ? named_type(s, within + strlen(f->prefix)) : -ENOENT;
-    return type > 0 && of_type[type] > f->version ? of_type[type] : f->version;
+    return f->is_new;
 }
 
 static int change(struct settings *s, const char *key, const char *value, char *error)

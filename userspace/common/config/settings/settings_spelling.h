@@ -16,17 +16,7 @@
  * so that the refusal quotes what was written. */
 void settings_respell(const struct settings *s, const char *key, char value[SETTINGS_VALUE_BYTES]);
 
-/* The versions between nodes (cluster/wire/peer_frame.h) that have brought settings. */
-#define SINCE_RISK     5u
-#define SINCE_BEGINS   5u
-#define SINCE_FLOWS    7u
-#define SINCE_PACKS    7u
-#define SINCE_GAPS     8u
-#define SINCE_BARS     9u
-#define SINCE_AUDIT    10u
-#define SINCE_DEFAULTS 16u
-
-/* The version that all members need for a key that settings_check() takes; 0: any. */
-uint16_t settings_version(const struct settings *s, const char *key);
+/* Has this release brought the key? It is one that settings_check() takes. */
+bool settings_is_new(const char *key);
 
 #endif

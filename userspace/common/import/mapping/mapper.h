@@ -89,7 +89,7 @@ struct mapping_context {
     bool may_change_unit; /* a time that does not fit the mapping's unit is read as with `auto` */
     struct number_style *numbers;      /* of prices and sizes such as 1.234,5; reading settles it */
     const struct table_options *table; /* for --only and --bar-time */
-    uint32_t levels_max; /* a side of one event, if the cluster takes fewer than an event holds */
+    uint32_t levels_max;               /* a side of one event; 0: as many as an event holds */
 
     /* Gets each result in the order of the input. Returns 0, or a negative number to stop. */
     int (*take)(void *arg, const struct mapped *result);

@@ -128,7 +128,6 @@ static int case_read(struct compiler *c, const struct yaml_node *n, struct mappi
     const struct yaml_node *skip = yaml_child(n, "skip"), *refuse = yaml_child(n, "refuse");
 
     c->m->has_path_cases |= path != NULL;
-    c->m->has_orders |= order != NULL;
     c->m->can_refuse_input |= refuse != NULL;
     if ((path != NULL && compiler_words_read(c, path, WORDS_PATTERNS, &k->path) < 0) ||
         (order != NULL && order_read(c, order, &k->order) < 0))
@@ -383,16 +382,6 @@ char mapping_separator(const struct mapping *m) { return m->separator; }
 bool mapping_has_columns(const struct mapping *m) { return m->columns != NULL; }
 
 bool mapping_is_extended(const struct mapping *m) { return m->is_extended; }
-
-bool mapping_needs_finish(const struct mapping *m)
-{
-    return m->has_volume_key || m->has_other_switch || m->input == MAPPING_EVENTBRIDGE;
-}
-
-bool mapping_needs_release_0_5(const struct mapping *m)
-{
-    return m->has_path_cases || m->has_orders || m->has_empty_skip || m->can_refuse_input;
-}
 
 bool mapping_can_refuse_input(const struct mapping *m) { return m->can_refuse_input; }
 

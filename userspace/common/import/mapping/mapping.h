@@ -35,12 +35,8 @@ bool mapping_is_for_csv(const struct mapping *m);
 char mapping_separator(const struct mapping *m);
 /* Can it read a table that has no header? */
 bool mapping_has_columns(const struct mapping *m);
-/* Has it a key that nodes before PEER_VERSION_BARS do not know? Only such a mapping reads lists. */
+/* Has it a key beyond the basic ones? Only such a mapping reads lists. */
 bool mapping_is_extended(const struct mapping *m);
-/* Has it a key that nodes before PEER_VERSION_FINISH do not know? */
-bool mapping_needs_finish(const struct mapping *m);
-/* Has it a key that programs before release 0.5, or PEER_VERSION_WITHDRAW, do not know? */
-bool mapping_needs_release_0_5(const struct mapping *m);
 /* Can one record show that a whole input is not of this format? */
 bool mapping_can_refuse_input(const struct mapping *m);
 /* Does it find the events within an object by itself? */

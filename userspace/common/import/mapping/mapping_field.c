@@ -274,7 +274,6 @@ static int key_read(struct compiler *c, struct mapping_field *f, enum key key,
     case KEY_EMPTY:
         f->unchanged = unchanged_place(f);
         f->skips_empty = f->member == SYMBOL;
-        c->m->has_empty_skip |= f->skips_empty;
         return compiler_word_find(
             c, n, (const char *const[]){ f->skips_empty ? "skip" : "unchanged" }, 1);
     default:
@@ -396,7 +395,6 @@ static int field_read(struct compiler *c, struct mapping_field *f, const struct 
         if (!key_fits(f, (enum key)key))
             return REFUSE_KEY(c, k, "the field %s does not take %s", f->name, k->name);
         c->m->is_extended |= key >= KEY_SIDE;
-        c->m->has_volume_key |= key >= KEY_IN_ID;
         if (key_read(c, f, (enum key)key, k, within) < 0)
             return -EINVAL;
         c->in_level = f->in_level;

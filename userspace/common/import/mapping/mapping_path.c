@@ -64,7 +64,6 @@ int compiler_text_read(struct compiler *c, const struct yaml_node *n, const char
 
 int compiler_bool_read(struct compiler *c, const struct yaml_node *n, bool *ret)
 {
-    c->m->has_other_switch |= !yaml_bool(n, ret);
     return quantity_switch(n->text, ret) ? 0 : REFUSE(c, n, "%s is true or false", n->name);
 }
 

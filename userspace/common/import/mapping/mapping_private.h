@@ -165,10 +165,9 @@ struct mapping {
     bool walks_lists;
     bool allows_no_levels;
     bool has_bars, has_content_ids, has_row_ids, has_decimal_comma;
-    bool has_volume_key, id_lacks_volume;
-    bool has_path_cases, has_orders, has_empty_skip;
+    bool id_lacks_volume;
+    bool has_path_cases;
     bool can_refuse_input; /* it has the key refuse or whole_below */
-    bool has_other_switch; /* a switch is not spelled true or false, but like on or 1 */
     bool reads_whole_row;  /* as a JSON object */
     bool needs_symbol, needs_date, needs_zone;
     bool is_in_order;     /* the records are as a feed has sent them */

@@ -14,14 +14,6 @@
 #include "ingest/feed/arbiter.h"
 #include "net/auth/identities.h"
 
-/* A node of an earlier release would refuse the block. */
-static bool cluster_takes_ranges(const struct worker *w)
-{
-    return atomic_load_explicit(&cluster_common(w->link)->member_without_gaps,
-                                memory_order_relaxed) == 0 ||
-           atomic_load_explicit(&w->wc.feed_producers->log_has_ranges, memory_order_relaxed);
-}
-
 /* A node of release 0.8 ignores the mark, so the batches that it takes would count as missing. */
 static bool asks_for_tracking(const struct worker *w, const struct batch_walk *walk)
 {
@@ -45,8 +37,7 @@ struct numbered sequence_match(const struct worker *w, struct slice encoded,
             return untracked;
         flags = RANGE_IF_FEED;
     }
-    if (tracking == SETTINGS_UNTRACKED || memchr(producer.data, 0, producer.bytes) != NULL ||
-        !cluster_takes_ranges(w))
+    if (tracking == SETTINGS_UNTRACKED || memchr(producer.data, 0, producer.bytes) != NULL)
         return untracked;
     return (struct numbered){ producer, encoded, walk->seq, flags };
 }
@@ -65,7 +56,6 @@ static uint64_t events_shed(const struct worker *w)
         REASON(PAUSED),
         REASON(SOURCE_NOT_PERMITTED),
         REASON(SENDER_RATE_LIMITED),
-        REASON(UPGRADE_UNFINISHED),
         REASON(ARCHIVE_UNREADABLE),
     };
     uint64_t n = 0;

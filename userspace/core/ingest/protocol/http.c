@@ -297,7 +297,6 @@ static uint64_t body_parse(struct worker *w, struct connection *c, struct http_e
         http_format_source(w, c, source);
         form.source = source;
         form.now_ns = w->now_unix_ns;
-        form.levels_max = w->stages.member_without_bars != 0 ? EVENT_OLD_LEVELS_MAX : 0;
         /* A gateway's URLs may have these parameters with another meaning. */
         if (x->query_bytes > 0 && (!http_format_is_default(w) || mapping_is_extended(form.mapping)))
             error = http_mapping_options_read(

@@ -759,7 +759,6 @@ void http_events_read(struct http_reader *r, const struct http_form *form, const
                                       .date = form->date,
                                       .zone = form->zone,
                                       .bar_length = form->bar_length,
-                                      .levels_max = form->levels_max,
                                       .type_of = type_of,
                                       .type_arg = type_arg },
                          .is_shipper = form->is_shipper };

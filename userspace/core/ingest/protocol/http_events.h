@@ -54,7 +54,6 @@ struct http_form {
     const struct mapping *mapping;
     const char *source;
     uint64_t now_ns;
-    uint32_t levels_max;
     const char *file, *symbol, *date, *zone, *bar_length; /* these as in struct mapping_context */
 };
 

@@ -42,7 +42,7 @@ const struct mapping *http_format_find(const struct worker *w, const char *name,
     const struct named_mapping *n = mapping_set_find(w->stages.admission->mappings, name);
     char names[256];
 
-    if (n != NULL && n->mapping != NULL && w->stages.old_member == 0)
+    if (n != NULL && n->mapping != NULL)
         return n->mapping;
     /* The client is not at fault if the node's own default is missing. */
     *ret = (struct http_events){ .status = 503 };
@@ -54,11 +54,8 @@ const struct mapping *http_format_find(const struct worker *w, const char *name,
         snprintf(ret->error, sizeof ret->error,
                  "there is no format \"%s\"; `sluice format list` shows the cluster's formats",
                  name);
-    else if (n->mapping == NULL)
-        snprintf(ret->error, sizeof ret->error, "this node cannot use the format %.400s", n->error);
     else
-        snprintf(ret->error, sizeof ret->error, "%s: formats need all nodes, with this release",
-                 cluster_lack(w->stages.old_member).text);
+        snprintf(ret->error, sizeof ret->error, "this node cannot use the format %.400s", n->error);
     return NULL;
 }
 

@@ -127,10 +127,6 @@ void http_put_events_read(struct worker *w, struct connection *c, struct http_ex
         snprintf(message, sizeof message, "%.*s is not supported. The only operation is %s.",
                  target.bytes < 100 ? (int)target.bytes : 100, target.at, PUT_EVENTS_TARGET);
         refuse(w, x, "UnknownOperationException", message);
-    } else if (w->stages.old_member != 0) {
-        snprintf(message, sizeof message, "PutEvents waits for an upgrade: %s.",
-                 cluster_lack(w->stages.old_member).text);
-        refuse(w, x, NULL, message);
     } else {
         entries_read(w, x, &r, body, ret);
     }

@@ -154,8 +154,7 @@ static bool is_temporary(unsigned reason)
     return reason == REASON(OVERLOADED) || reason == REASON(DISK_FULL) ||
            reason == REASON(STOPPING) || reason == REASON(STAGE_TIMEOUT) ||
            reason == REASON(NOT_LEADER) || reason == REASON(PAUSED) ||
-           reason == REASON(UPGRADE_UNFINISHED) || reason == REASON(ARCHIVE_UNREADABLE) ||
-           reason == REASON(TRADES_UNCHECKED);
+           reason == REASON(ARCHIVE_UNREADABLE) || reason == REASON(TRADES_UNCHECKED);
 }
 
 unsigned http_reply_status(unsigned reason)
@@ -366,13 +365,11 @@ static char *put_event_id(char *at, const struct http_ids *ids, const struct rec
     return at;
 }
 
-#define UPGRADE_MESSAGE "such events wait for the end of an upgrade; sluice ledger says why"
 #define ARCHIVE_MESSAGE                                                                            \
     "the pack with the record in `archived` is frozen or lost: run sluice archive fetch"
 #define WITHDRAWN_MESSAGE                                                                          \
     "events with these ids were withdrawn: a corrected body needs a new ?generation=N"
-_Static_assert(sizeof UPGRADE_MESSAGE <= HTTP_MESSAGE_BYTES &&
-                   sizeof WITHDRAWN_MESSAGE <= HTTP_MESSAGE_BYTES &&
+_Static_assert(sizeof WITHDRAWN_MESSAGE <= HTTP_MESSAGE_BYTES &&
                    sizeof ARCHIVE_MESSAGE <= HTTP_MESSAGE_BYTES,
                "a reply has room for it");
 
@@ -382,8 +379,6 @@ static const char *message_of(const struct http_ids *ids, const struct receipt *
 
     for (size_t at = 0;
          r->refused > 0 && ids->message == NULL && receipt_next_exception(r, &at, &e);) {
-        if (e.reason == REASON(UPGRADE_UNFINISHED))
-            return UPGRADE_MESSAGE;
         if (e.archived != 0)
             return ARCHIVE_MESSAGE;
         if (e.reason == REASON(WITHDRAWN))

@@ -55,9 +55,7 @@ static void put_types(sluice_v1_Welcome *m, const struct settings *settings)
     }
 }
 
-/* `sluice` has the ready formats. Release 0.3 chooses among those of a vendor only if the node has
- * no other text than its own under the vendor's name. A sender that could not compile the text
- * has to use its own, too. */
+/* `sluice` has the ready formats, and chooses among those of a vendor by itself. */
 static bool is_left_to_sender(const struct named_mapping *format)
 {
     const char *ready =
@@ -65,8 +63,7 @@ static bool is_left_to_sender(const struct named_mapping *format)
     char names[256];
 
     return ready != NULL && strcmp(ready, format->text) == 0 &&
-           (mapping_vendor_names(format->name, names, sizeof names) > 1 ||
-            (format->mapping != NULL && mapping_needs_release_0_5(format->mapping)));
+           mapping_vendor_names(format->name, names, sizeof names) > 1;
 }
 
 static void send_welcome(struct worker *w, struct connection *c, const sluice_v1_Hello *hello)

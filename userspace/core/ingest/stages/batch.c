@@ -14,7 +14,6 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
-#include "base/protobuf/event_known.h"
 #include "cluster/log/block_lean.h"
 #include "ingest/stages/stages.h"
 #include "store/dedupe/dedupe.h"
@@ -61,12 +60,6 @@ uint32_t batch_place_time(struct block *b, uint64_t receive_time_ns)
                                                    : rebase(b, receive_time_ns);
 }
 
-/* Without that record, a cancel or a correction with a price would count as a trade for ever. */
-static inline uint8_t arrival_of(const struct stages *s, const struct event *ev)
-{
-    return s->omits_arrival && !event_may_be_trade(ev->raw.data, ev->raw.bytes) ? 0 : s->arrival;
-}
-
 static void event_add(const struct stages *s, struct block *b, const struct event *ev)
 {
     const uint32_t delta_ns = batch_place_time(b, ev->receive_time_ns);
@@ -87,7 +80,7 @@ static void event_add(const struct stages *s, struct block *b, const struct even
         .bytes = (uint16_t)bytes,
         .type = ev->type,
         .session_flags = (uint8_t)(ev->session | (ev->id_assigned ? DESC_ID_ASSIGNED : 0) |
-                                   (s->is_retry ? DESC_RETRY : 0) | arrival_of(s, ev)),
+                                   (s->is_retry ? DESC_RETRY : 0) | s->arrival),
         .symbol_hash = hash_symbol(ev->symbol.bytes > 0 ? (const void *)ev->symbol.data : "",
                                    ev->symbol.bytes),
     };

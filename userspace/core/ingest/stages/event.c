@@ -28,7 +28,6 @@ static bool reason_is_refusal(unsigned reason)
     case REASON(PAUSED):
     case REASON(SOURCE_NOT_PERMITTED):
     case REASON(SENDER_RATE_LIMITED):
-    case REASON(UPGRADE_UNFINISHED):
         return true;
     default:
         return false;

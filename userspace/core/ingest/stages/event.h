@@ -96,23 +96,20 @@ struct stages {
     uint64_t id_counter;
     const struct key128 *feed_hash; /* not NULL: assigned ids follow from this hash instead */
     struct calendars *calendars;
-    bool region_stops;    /* refuses all: the other region is out of reach for too long */
-    bool region_fails;    /* events that need both regions are refused now ... */
-    bool region_wanted;   /* ... and all these events need them, whatever their types */
-    bool is_cut_off;      /* a pause or a stop may have ended without the node's knowledge */
-    bool is_held;         /* the open block has events that were taken during a pause */
-    uint8_t book_refusal; /* for the request's further books, lest they overtake one */
-    uint8_t rates;        /* enum rates, for these events */
-    uint32_t old_member;  /* cluster_lacking(), for Event.extra */
-    uint32_t member_without_bars; /* the same for event_recent_part() */
-    bool extra_is_checked;        /* a mapper has written the events, and has checked their JSON */
-    bool history;                 /* an operator loads past events: skew.past_ms does not count */
-    bool is_retry;                /* these events get DESC_RETRY */
-    uint8_t arrival;              /* their DESC_ARRIVAL ... */
-    bool omits_arrival;           /* ... which is not recorded while a member is older than that */
-    uint64_t late_before_ns;      /* an event up to this timestamp is late: see late.c ... */
-    bool late;                    /* ... and there was one since this was last set to false */
-    struct block *open; /* batch fills it; the caller makes sure that a run's events fit */
+    bool region_stops;       /* refuses all: the other region is out of reach for too long */
+    bool region_fails;       /* events that need both regions are refused now ... */
+    bool region_wanted;      /* ... and all these events need them, whatever their types */
+    bool is_cut_off;         /* a pause or a stop may have ended without the node's knowledge */
+    bool is_held;            /* the open block has events that were taken during a pause */
+    uint8_t book_refusal;    /* for the request's further books, lest they overtake one */
+    uint8_t rates;           /* enum rates, for these events */
+    bool extra_is_checked;   /* a mapper has written the events, and has checked their JSON */
+    bool history;            /* an operator loads past events: skew.past_ms does not count */
+    bool is_retry;           /* these events get DESC_RETRY */
+    uint8_t arrival;         /* their DESC_ARRIVAL */
+    uint64_t late_before_ns; /* an event up to this timestamp is late: see late.c ... */
+    bool late;               /* ... and there was one since this was last set to false */
+    struct block *open;      /* batch fills it; the caller makes sure that a run's events fit */
     /* A datagram that arrived before the worker's start has waited in its socket. */
     struct {
         uint64_t until_ns;  /* Unix time of that start */
@@ -150,9 +147,6 @@ bool backlog_source_takes(const struct stages *s, unsigned which, const struct i
                           uint64_t arrival_ns);
 bool backlog_type_takes(const struct stages *s, unsigned which, unsigned type, bool is_batch,
                         uint64_t arrival_ns);
-
-/* The part of a decoded event that nodes before PEER_VERSION_BARS do not know, or NULL. */
-const char *event_recent_part(const struct event *ev);
 
 /* The most bytes that a decoded event may have with these settings. */
 uint32_t event_bytes_allowed(const struct settings *c, const struct event *ev);

@@ -100,11 +100,13 @@ __attribute__((noinline)) static bool bar_valid(const sluice_v1_Bar *b)
            b->length_ns > 0 && size_valid(b->length_ns);
 }
 
+#define SHALLOW_LEVELS_MAX 50u
+
 static bool is_deep_book(const struct event *ev)
 {
     return ev->detail == sluice_v1_Event_orderbook_tag &&
-           (ev->orderbook.bids_count > EVENT_OLD_LEVELS_MAX ||
-            ev->orderbook.asks_count > EVENT_OLD_LEVELS_MAX);
+           (ev->orderbook.bids_count > SHALLOW_LEVELS_MAX ||
+            ev->orderbook.asks_count > SHALLOW_LEVELS_MAX);
 }
 
 /* An operator who has lowered the limit wants no large events at all. */
@@ -114,41 +116,6 @@ uint32_t event_bytes_allowed(const struct settings *c, const struct event *ev)
         (c->event_bytes_max >= SETTINGS_EVENT_BYTES_DEFAULT && is_deep_book(ev)))
         return EVENT_BYTES_MAX;
     return c->event_bytes_max;
-}
-
-static const char *recent_text(const char *venue, const char *currency)
-{
-    return strlen(venue) > EVENT_OLD_VENUE_BYTES_MAX         ? "a venue of more than 8 bytes"
-           : strlen(currency) > EVENT_OLD_CURRENCY_BYTES_MAX ? "a currency of more than 4 bytes"
-                                                             : NULL;
-}
-
-const char *event_recent_part(const struct event *ev)
-{
-    const sluice_v1_Quote *q = &ev->quote;
-
-    if (ev->type == sluice_v1_EventType_BAR)
-        return "a bar";
-    if (ev->symbol.bytes > EVENT_OLD_SYMBOL_BYTES_MAX)
-        return "a symbol of more than 32 bytes";
-    switch (ev->detail) {
-    case sluice_v1_Event_trade_tag:
-        /* With a price or a size, it may be the trade of a producer that is as old as that node. */
-        if ((ev->trade.cancels[0] != 0 || ev->trade.corrects[0] != 0) && ev->trade.price == 0 &&
-            ev->trade.size == 0)
-            return "a cancel or a correction";
-        if (strlen(ev->trade.trade_id) > EVENT_OLD_TRADE_ID_BYTES_MAX)
-            return "a trade id of more than 32 bytes";
-        return recent_text(ev->trade.venue, ev->trade.currency);
-    case sluice_v1_Event_quote_tag:
-        return recent_text(
-            strlen(q->bid_venue) > strlen(q->ask_venue) ? q->bid_venue : q->ask_venue, q->currency);
-    case sluice_v1_Event_orderbook_tag:
-        return is_deep_book(ev) ? "an order book of more than 50 levels a side"
-                                : recent_text(ev->orderbook.venue, ev->orderbook.currency);
-    default:
-        return NULL;
-    }
 }
 
 __attribute__((always_inline)) static inline bool slice_utf8(const struct slice *s)
@@ -217,7 +184,7 @@ __attribute__((noinline)) static unsigned extra_check(const struct stages *s,
 {
     struct event_extra x;
 
-    if (s->extra_is_checked && s->old_member == 0)
+    if (s->extra_is_checked)
         return REASON(REASON_NONE);
     if (event_extra_read(&x, ev->extra.data, ev->extra.bytes) != NULL)
         return event_extra_is_meant(ev->extra.data, ev->extra.bytes) ? REASON(EXTRA_INVALID)
@@ -230,7 +197,7 @@ __attribute__((noinline)) static unsigned extra_check(const struct stages *s,
         return REASON(TYPE_DETAIL_MISMATCH);
     if (!envelope_is_permitted(s, ev, x.envelope))
         return REASON(SOURCE_NOT_PERMITTED);
-    return s->old_member != 0 ? REASON(UPGRADE_UNFINISHED) : REASON(REASON_NONE);
+    return REASON(REASON_NONE);
 }
 
 static bool detail_valid(const struct event *ev)
@@ -290,8 +257,6 @@ static unsigned event_check(const struct stages *s, const struct event *ev)
         return REASON(VALUE_OUT_OF_RANGE);
     if (!detail_valid(ev))
         return REASON(VALUE_OUT_OF_RANGE);
-    if (s->member_without_bars != 0 && event_recent_part(ev) != NULL)
-        return REASON(UPGRADE_UNFINISHED);
     return timestamp_check(c, ev, ev->receive_time_ns, s->history);
 }
 

@@ -93,14 +93,10 @@ uint32_t refused_bytes_max(const struct worker *w)
 void refused_event(struct worker *w, const struct origin *from, const struct event *ev)
 {
     const uint32_t bytes_max = event_bytes_allowed(&w->stages.admission->settings, ev);
-    const char *part = ev->reason == REASON(UPGRADE_UNFINISHED) ? event_recent_part(ev) : NULL;
     char message[160] = "";
 
     if (ev->reason == REASON(DECODE_BOUNDS) && ev->raw.bytes > bytes_max)
         snprintf(message, sizeof message, "the event " REFUSED_TOO_LONG, ev->raw.bytes, bytes_max);
-    if (part != NULL && w->stages.member_without_bars != 0)
-        snprintf(message, sizeof message, "%s: earlier releases cannot read %s",
-                 cluster_lack(w->stages.member_without_bars).text, part);
     if (ev->reason == REASON(SAMPLED_OUT)) /* the operator wants that, and no sender is at fault */
         return;
     refused_from(w, from,

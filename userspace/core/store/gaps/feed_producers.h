@@ -18,7 +18,7 @@
 
 struct feed_producers {
     _Atomic bool has_any;
-    _Atomic bool log_has_ranges; /* of any producer; so all members can read them */
+    _Atomic bool log_has_ranges; /* of any producer */
     _Atomic bool flag[FEED_PRODUCERS_FLAGS];
 };
 

@@ -9,9 +9,6 @@
 #include "cluster/gaps.h"
 #include "proto/admin.pb.h"
 
-/* The first words of the note in a node's status that says why. */
-#define GAPS_OFF_NOTE "gaps are not tracked"
-
 /* Is this open gap of a producer or stream beyond repair, and so no problem any more? No exchange
  * can be asked for a stream of times, and a second collector has had its time to cover the gap. */
 bool gaps_is_permanent(const char *producer, const sluice_v1_Gap *gap, uint64_t now_ns);

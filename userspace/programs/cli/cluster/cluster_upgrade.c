@@ -1,6 +1,6 @@
 /*
  * cluster_upgrade.c - `sluice cluster upgrade`: finds the next step of a rolling upgrade, or of
- * the way back, and finishes the upgrade. A node of any release can be asked for the next step.
+ * the way back, and finishes the upgrade.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -23,12 +23,11 @@ struct plan {
     char text[512];
 };
 
-/* A node before 0.3 leaves peer_version out of every status that it passes on. */
 static bool is_older(const sluice_v1_NodeStatus *a, const sluice_v1_NodeStatus *b)
 {
     const int order = strverscmp(a->version, b->version);
 
-    return order != 0 ? order < 0 : a->peer_version != 0 && a->peer_version < b->peer_version;
+    return order != 0 ? order < 0 : a->peer_version < b->peer_version;
 }
 
 static bool is_done(const struct plan *p, const sluice_v1_ClusterMember *m)
@@ -36,11 +35,10 @@ static bool is_done(const struct plan *p, const sluice_v1_ClusterMember *m)
     return m->has_status && is_older(&m->status, &p->newest) == p->back;
 }
 
-/* The lowest comes first. Nodes of 0.3 would write their formats once the older ones are gone. */
+/* The lowest comes first. */
 static int rank_of(const struct plan *p, const sluice_v1_ClusterMember *m)
 {
-    return 4 * (m->status.peer_version != PEER_VERSION_AUDIT) +
-           2 * (&m->status == cluster_leader(&p->s)) + m->member.voter;
+    return 2 * (&m->status == cluster_leader(&p->s)) + m->member.voter;
 }
 
 #define STEP(p, name, ...) ((p)->step = (name), snprintf((p)->text, sizeof(p)->text, __VA_ARGS__))
@@ -60,15 +58,27 @@ static int decide(struct plan *p)
 {
     const sluice_v1_ClusterMember *const end = p->s.members + p->s.members_count;
     const char *release = p->newest.version;
-    bool finished = false, mixed = false;
+    bool finished = false, mixed = false, may_roll = false;
 
     find_newest(p);
     for (const sluice_v1_ClusterMember *m = p->s.members; m < end; m++) {
         finished |= m->status.writes_version >= p->newest.peer_version;
+        may_roll |= m->status.writes_version >= PEER_VERSION_MIN;
         mixed |= m->has_status && is_older(&m->status, &p->newest);
         if (!is_done(p, m) && (p->next == NULL || rank_of(p, m) < rank_of(p, p->next)))
             p->next = m;
     }
+    /* A node says nothing of its upgrades until it has applied the beginning of its log. */
+    const bool is_known =
+        p->s.self.writes_version != 0 || p->s.self.peer_version < PEER_VERSION_MIN;
+
+    if (is_known && !may_roll && p->back && !mixed)
+        return cli_error(CLI_REFUSED, "no node can go back after a stopped upgrade");
+    if (is_known && !may_roll && !p->back && mixed)
+        return cli_error(CLI_REFUSED,
+                         "a rolling upgrade needs release 0.8, with its upgrade finished: stop all "
+                         "nodes, and start them with %s",
+                         release);
     if (p->back && finished && !mixed)
         return cli_error(
             CLI_REFUSED,
@@ -99,7 +109,7 @@ static json_t *member_json(const struct plan *p, const sluice_v1_ClusterMember *
 
     return JSON_MAKE(FIELDS(&m->member, node), MEMBER("role", cluster_role(m)),
                      MEMBER("address", cluster_place(place, m->member.address)),
-                     MEMBER("release", cluster_release(&m->status)), MEMBER("done", is_done(p, m)));
+                     MEMBER("release", m->status.version), MEMBER("done", is_done(p, m)));
 }
 
 static json_t *plan_json(const struct plan *p)
@@ -122,7 +132,7 @@ static int print_plan(const struct plan *p, int rc)
         columns_text(t, "%" PRIu32, m->member.node);
         columns_text(t, "%s", cluster_role(m));
         columns_text(t, "%s", cluster_place(place, m->member.address));
-        columns_text(t, "%s", cluster_release(&m->status));
+        columns_text(t, "%s", m->status.version);
         columns_text(t, "%s",
                      !m->has_status  ? "?"
                      : m == p->next  ? "next"
@@ -166,7 +176,7 @@ int cluster_upgrade_finish(const struct cluster_options *o)
         rc = cli_error(CLI_REFUSED,
                        "node %" PRIu32 " still runs release %s, so the upgrade to %s cannot be "
                        "finished: `sluice cluster upgrade` shows the next step",
-                       p->s.self.node, cluster_release(&p->s.self), p->newest.version);
+                       p->s.self.node, p->s.self.version, p->newest.version);
     free(p);
     return rc == CLI_OK ? cluster_carry_out(o, &r) : rc;
 }

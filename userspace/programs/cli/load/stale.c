@@ -8,7 +8,6 @@
 
 #include "base/utf8.h"
 #include "cli/load/stale_scan.h"
-#include "cluster/wire/peer_frame.h"
 
 const char *stale_text(char ret[STALE_TEXT_BYTES], const sluice_v1_Withdrawal *w)
 {
@@ -26,42 +25,18 @@ const char *stale_text(char ret[STALE_TEXT_BYTES], const sluice_v1_Withdrawal *w
     return ret;
 }
 
-static int on_cluster_status(void *plan, const struct admin_response *r)
-{
-    sluice_v1_ClusterStatusResponse *status = cli_alloc(sizeof *status);
-    const int rc =
-        cli_decode(r, ADMIN_BODY_CLUSTER_STATUS, sluice_v1_ClusterStatusResponse_fields, status);
-    struct stale_plan *p = plan;
-
-    p->limit =
-        status->self.writes_version >= PEER_VERSION_LONG_LIST ? WITHDRAWN_MAX : WITHDRAWN_OLD_MAX;
-    free(status);
-    return rc;
-}
-
 int stale_room_check(struct stale_plan *p, size_t further)
 {
-    const struct admin_request status = { .which = ADMIN_CLUSTER_STATUS };
     const unsigned used = p->list.withdrawals_count;
-    const size_t total = used + p->n + further;
 
-    if (total < WITHDRAWN_OLD_MAX / 2)
+    if (used + p->n + further <= WITHDRAWN_MAX)
         return CLI_OK;
-    if (used > WITHDRAWN_OLD_MAX)
-        p->limit = WITHDRAWN_MAX;
-    const int rc =
-        p->limit == 0 ? withdraw_answer_in_turn(p->admin, &status, on_cluster_status, p) : CLI_OK;
-
-    if (rc != CLI_OK || total <= p->limit)
-        return rc;
     p->lacks_room = further <= STALE_FEW_WITHDRAWALS;
     return cli_error(
         CLI_REFUSED,
-        "the cluster has room for only %u more withdrawals, and this replacement needs more. %s",
-        p->limit - used,
-        p->limit < WITHDRAWN_MAX
-            ? "A finished upgrade to 0.7 raises the limit (`sluice cluster upgrade finish`)"
-            : "`sluice withdraw list` shows those in use");
+        "the cluster has room for only %u more withdrawals, and this replacement needs more. "
+        "`sluice withdraw list` shows those in use",
+        WITHDRAWN_MAX - used);
 }
 
 static int on_read_point(void *point, const struct admin_response *r)

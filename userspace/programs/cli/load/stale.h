@@ -39,7 +39,6 @@ struct stale_plan {
 
     uint64_t first, last;        /* the log's records that the plan considers */
     struct withdraw_answer list; /* the cluster's withdrawals */
-    unsigned limit;              /* of that list; 0: not asked for, as the list stays short */
     bool hides_other_series;     /* a noted range has none of the files' series */
     bool lacks_room;             /* the list is too full even for a plan of the usual size */
     uint64_t events;             /* stale events that were found */

@@ -182,7 +182,7 @@ void send_replace_print(const struct send_run *r)
     if (r->options->json_summary && p->leftovers > 0)
         printf("\"leftovers\":%ju,", (uintmax_t)p->leftovers);
     if (r->options->json_summary && p->withdrawals_used > 0)
-        printf("\"withdrawals_left\":%u,", p->plan.limit - p->withdrawals_used);
+        printf("\"withdrawals_left\":%u,", WITHDRAWN_MAX - p->withdrawals_used);
     if (r->options->json_summary)
         printf("\"rows\":%zu,\"missing\":%ju,\"stale\":%ju,\"withdrawals\":%u", p->rows.contents.n,
                (uintmax_t)p->missing, (uintmax_t)p->plan.events, p->plan.n);

@@ -101,7 +101,7 @@ static void room_warn(const struct send_run *r, unsigned used)
     struct send_replace *p = r->replace;
     bool has_only_bars = true;
 
-    if (p->plan.limit == 0 || used < p->plan.limit / 2)
+    if (used < WITHDRAWN_MAX / 2)
         return;
     p->withdrawals_used = used;
     for (size_t i = 0; i < p->rows.cover.spans; i++)
@@ -110,7 +110,7 @@ static void room_warn(const struct send_run *r, unsigned used)
                "warning: %u of the cluster's %u withdrawals are used, and --replace fails when "
                "none is left. One command for all files of a job normally takes only one: `sluice "
                "send FILE... --replace`%s",
-               used, p->plan.limit,
+               used, WITHDRAWN_MAX,
                r->options->table.symbol != NULL ? ", with a column of symbols in place of --symbol"
                                                 : "");
     send_error(0,

@@ -26,15 +26,12 @@ static void count_replicated(void *arg)
     const struct store *store = c->p->store;
     struct expiry expiry;
 
-    caps_count_gaps(c->caps, store_gaps(store),
-                    cluster_writes(c->p->cluster, PEER_VERSION_GAP_ROOM), clock_unix_ns());
+    caps_count_gaps(c->caps, store_gaps(store), clock_unix_ns());
     caps_count_rules(c->caps, store_rules(store));
     caps_count_settings(c->caps, store_settings(store));
     store_expiry(store, &expiry);
-    c->caps->of[CAP_WITHDRAWALS] = (struct cap_use){
-        withdrawn_count(expiry.withdrawn),
-        cluster_writes(c->p->cluster, PEER_VERSION_LONG_LIST) ? WITHDRAWN_MAX : WITHDRAWN_OLD_MAX
-    };
+    c->caps->of[CAP_WITHDRAWALS] =
+        (struct cap_use){ withdrawn_count(expiry.withdrawn), WITHDRAWN_MAX };
     caps_count_subscriptions(c->caps, store_positions(store), clock_unix_ns());
 }
 

@@ -318,19 +318,11 @@ static void add_relay_note(struct status_list *list)
     add_note(list, note);
 }
 
-static void add_gaps(struct pipeline *p, sluice_v1_StatusResponse *r, struct status_list *list)
+static void add_gaps(struct pipeline *p, sluice_v1_StatusResponse *r)
 {
-    char note[STATUS_NOTE_BYTES];
-    int node;
-
     r->has_gaps = pipeline_gaps_status(p, &r->gaps);
     if (r->gaps.feeds > 0)
         pipeline_gaps_feeds(p, r);
-    if (r->has_gaps || p->multicast == NULL ||
-        (node = cluster_lacking(p->cluster, PEER_VERSION_GAPS)) <= 0)
-        return;
-    snprintf(note, sizeof note, GAPS_OFF_NOTE ", because %s", cluster_lack((uint32_t)node).text);
-    status_list_add_note(list, FAULT_KIND(GAPS_UNTRACKED), note);
 }
 
 static void add_replication(const struct cluster_status *c, sluice_v1_StatusResponse *r)
@@ -455,7 +447,7 @@ static void fill_status(struct pipeline *p, sluice_v1_StatusResponse *r, struct 
     if (r->has_table)
         table_status(p->table, &r->table);
     pipeline_rules_status(p, r);
-    add_gaps(p, r, list);
+    add_gaps(p, r);
     r->events_set_aside = orphan_open_events(p->config->data.dir);
     add_proofs(p, r, list);
     jobs_each(add_job, list);

@@ -190,25 +190,19 @@ static bool has_effect(struct settings_call *call, uint64_t index)
     return call->n > 0 && call->history[0].index > index; /* it is among those that came before */
 }
 
-_Static_assert(SINCE_RISK == PEER_VERSION_RISK && SINCE_BEGINS == PEER_VERSION_BEGINS &&
-                   SINCE_FLOWS == PEER_VERSION_FLOWS && SINCE_PACKS == PEER_VERSION_PACKS &&
-                   SINCE_GAPS == PEER_VERSION_GAPS && SINCE_BARS == PEER_VERSION_BARS &&
-                   SINCE_AUDIT == PEER_VERSION_AUDIT && SINCE_DEFAULTS == PEER_VERSION_DEFAULTS,
-               "the settings name versions between nodes");
-
-/* Nodes of earlier releases ignore a setting that they do not know, for good. So all members must
- * be known to support it, even if another node leads. */
+/* Nodes of the previous release ignore a setting that they do not know, for good. So all members
+ * must be known to support it, even if another node leads. */
 static int check_version(const struct settings_call *call, const char *key,
                          char sentence[LOG_ERROR_BYTES])
 {
-    const uint16_t version = settings_version(&call->settings, key);
-    const int node = version != 0 ? cluster_lacking(call->p->cluster, version) : 0;
+    const int node =
+        settings_is_new(key) ? cluster_lacking(call->p->cluster, PEER_VERSION_DEFAULTS) : 0;
 
     if (node <= 0)
         return node;
-    return text_fail(sentence, LOG_ERROR_BYTES, -EOPNOTSUPP, "%s: earlier releases do not know %s",
-                     cluster_lack((uint32_t)node).text,
-                     version == SINCE_BARS ? "bars" : "this setting");
+    return text_fail(sentence, LOG_ERROR_BYTES, -EOPNOTSUPP,
+                     "%s: earlier releases do not know this setting",
+                     cluster_lack((uint32_t)node).text);
 }
 
 int64_t pipeline_commit_setting(struct pipeline *p, uint64_t epoch, sluice_v1_Setting *change,

@@ -635,10 +635,6 @@ int pipeline_subscription_skip(struct pipeline *p, const sluice_v1_SubscriptionS
 
     memcpy(c.name, request->name, sizeof c.name);
     pipeline_actor(p, asker, c.actor, sizeof c.actor);
-    if (e == 0 && !cluster_writes(p->cluster, PEER_VERSION_SKIPS))
-        e = refuse(error, -EOPNOTSUPP,
-                   "a skip needs release 0.8 on all nodes, and a finished upgrade: run `sluice "
-                   "cluster upgrade finish`");
     e = e ?: prepare_skip(p, &known->positions, request->event, &c, error);
     e = e ?: check_skip(&known->positions, &c, error);
     e = e ?: write_skip(p, epoch, &c, &known, error);

@@ -432,17 +432,6 @@ static int make_next(struct pipeline *p, const struct withdrawn *list,
     return 0;
 }
 
-static int check_extra(struct pipeline *p, const struct withdrawal *w,
-                       char error[ADMIN_ERROR_BYTES])
-{
-    const int lacking = w->is_extra ? cluster_lacking(p->cluster, PEER_VERSION_LONG_LIST) : 0;
-
-    if (lacking <= 0)
-        return lacking;
-    return refuse(error, -E2BIG, "%s: earlier releases have a limit of %u withdrawals",
-                  cluster_lack((uint32_t)lacking).text, WITHDRAWN_OLD_MAX);
-}
-
 static void put_withdrawal(struct response *to, const struct withdrawal *w, bool is_settled)
 {
     sluice_v1_Withdrawal m = withdrawal_to_message(w);
@@ -476,25 +465,16 @@ static int prepare(struct pipeline *p, const sluice_v1_WithdrawRequest *r, uint6
                    sluice_v1_Setting *change, struct response *answer,
                    char error[ADMIN_ERROR_BYTES])
 {
-    const bool is_narrow = r->withdrawal.has_scope;
-    const int lacking =
-        cluster_lacking(p->cluster, is_narrow ? PEER_VERSION_NARROW : PEER_VERSION_WITHDRAW);
     struct withdrawal added;
     struct expiry x;
     int e;
 
-    if (lacking != 0)
-        return lacking < 0
-                   ? lacking
-                   : refuse(error, -EOPNOTSUPP, "%s: earlier releases do not know withdrawals%s",
-                            cluster_lack((uint32_t)lacking).text,
-                            is_narrow ? " by symbol, type or time" : "");
     store_expiry(p->store, &x);
     answer->head.first_index = x.first;
     if (r->kind == sluice_v1_WithdrawRequest_Kind_UNDO ||
         r->kind == sluice_v1_WithdrawRequest_Kind_SETTLE)
         return prepare_change(p, x.withdrawn, r, change, answer, error);
-    e = make_next(p, x.withdrawn, r, &added, error) ?: check_extra(p, &added, error);
+    e = make_next(p, x.withdrawn, r, &added, error);
     e = e ?: check_log(p, r, epoch, &added, &answer->head, error);
     if (e < 0)
         return e;

@@ -116,19 +116,6 @@ static bool collect(struct reporter *r)
     return r->waiting_n == GAPS_ENTRY_RANGES;
 }
 
-/* Release 0.7 ignores a range that reopens a gap, so the nodes' tables would differ. Until the
- * upgrade is finished, such a gap is only logged. */
-static bool may_report(const struct reporter *r, const struct block_range *range)
-{
-    if (!reopen_is_range(range) || cluster_writes(r->p->cluster, PEER_VERSION_REOPEN))
-        return true;
-    report_warn("gap_not_listed",
-                "the batches %" PRIu64 " to %" PRIu64 " of the producer '%s' may be missing, but "
-                "`sluice gaps` lists such a gap only after `sluice cluster upgrade finish`",
-                range->last + 1, range->first - 1, range->producer);
-    return false;
-}
-
 /* After a failover, the events of which a range had duplicates may be gone. */
 static int report_received(struct reporter *r, uint64_t epoch)
 {
@@ -137,8 +124,7 @@ static int report_received(struct reporter *r, uint64_t epoch)
 
     r->received.head = (struct gaps_head){ .kind = GAPS_RECEIVED, .epoch = epoch };
     for (uint32_t i = 0; i < r->waiting_n; i++) {
-        if ((r->waiting[i].epoch == 0 || r->waiting[i].epoch == epoch) &&
-            may_report(r, &r->waiting[i].range))
+        if (r->waiting[i].epoch == 0 || r->waiting[i].epoch == epoch)
             r->received.range[n++] = r->waiting[i].range;
     }
     e = n > 0 ? pipeline_gaps_commit(r->p, &r->received, gaps_entry_bytes(n), ASK_NS, r->error) : 0;
@@ -241,9 +227,8 @@ static int turn(struct reporter *r, bool is_last)
 static void pack_news(void *arg)
 {
     struct reporter *r = arg;
-    const bool is_upgraded = cluster_writes(r->p->cluster, PEER_VERSION_GAP_ROOM);
 
-    if (is_upgraded && streams_need_widening(store_gaps(r->p->store))) {
+    if (streams_need_widening(store_gaps(r->p->store))) {
         r->received.head = (struct gaps_head){ .kind = GAPS_WIDEN };
         r->packed_bytes = gaps_entry_bytes(0);
         return;
@@ -251,7 +236,6 @@ static void pack_news(void *arg)
     for (r->packed_bytes = 0; r->packed_n < r->reports_n; r->packed_n++) {
         struct worker_report *w = r->report[r->packed_n];
 
-        w->report.has_final_gaps &= is_upgraded; /* a node of 0.5 would ignore the flag */
         if (w->answer.result != RESULT(AGAIN) ||
             !streams_keep_news(store_gaps(r->p->store), &w->report, job_unix_ns(&r->p->gaps)))
             continue;
@@ -293,8 +277,6 @@ static void commit_reports(struct reporter *r)
 
         if (w->report.epoch != 0 && w->report.epoch != epoch)
             w->answer.result = RESULT(STALE);
-        else if (!cluster_writes(c, PEER_VERSION_STREAMS))
-            w->answer.result = RESULT(UNSUPPORTED);
     }
     while (r->packed_n < r->reports_n && !job_stops(&r->p->gaps) &&
            cluster_call(c, pack_news, r) == 0) {
@@ -418,14 +400,14 @@ static int save_all(struct reporter *r)
     return e;
 }
 
-/* Ranges may wait although the job has never started.
- * Release 0.7 would take a record without events for damage. */
+/* Ranges may wait although the job has never started. A node that its peers refuse may go back to a
+ * release that takes a record without events for damage. */
 void pipeline_gaps_leave(struct pipeline *p)
 {
     int e = 0;
 
     if (p->cluster != NULL && p->config->ingest.udp.spill_bytes_max > 0 &&
-        cluster_writes(p->cluster, PEER_VERSION_REOPEN))
+        cluster_writes(p->cluster, PEER_VERSION_MIN))
         e = (p->reporter != NULL ? 0 : open_reporter(p)) ?: save_all(p->reporter);
     if (e < 0)
         report_warn("spill_not_written",

@@ -61,8 +61,7 @@ void pipeline_gaps_expire(struct pipeline *p, uint64_t epoch, uint64_t now_ns)
     struct gaps_expiry *last = &p->gaps_expiry;
     char error[ADMIN_ERROR_BYTES];
 
-    if (first <= 1 || !atomic_load(&p->feed_producers.log_has_ranges) ||
-        !cluster_writes(p->cluster, PEER_VERSION_GAP_ROOM))
+    if (first <= 1 || !atomic_load(&p->feed_producers.log_has_ranges))
         return;
     if (last->first != first || last->epoch != epoch)
         *last = (struct gaps_expiry){ .first = first, .epoch = epoch };

@@ -17,7 +17,6 @@
 #define EVERY_NS       (2 * NS_PER_S)
 #define ANSWER_NS      NS_PER_S
 #define START_NS       (2 * NS_PER_S)
-#define REFUSAL_NS     (250 * NS_PER_MS)
 #define START_PAUSE_MS 20
 
 /* Takes a member's first page, and asks it for the others. Returns whether all have come. */
@@ -38,17 +37,8 @@ static bool learn(struct pipeline *p, uint16_t node, sluice_v1_NodeRequest *requ
     return false;
 }
 
-/* A member before release 0.5 refuses the request. cluster_ask_all() does not tell a refusal from
- * silence, so this asks once more. */
-static bool is_of_earlier_release(struct pipeline *p, uint16_t node,
-                                  const sluice_v1_NodeRequest *request, sluice_v1_NodeReply *reply)
-{
-    return cluster_ask_node(p->cluster, node, request, REFUSAL_NS, reply) == -EOPNOTSUPP;
-}
-
-/* Returns how many members have not answered, or -ENOMEM. Before until_ns, it finds out which of
- * them have no removals to tell, and does not count those. */
-static int ask_members(struct pipeline *p, uint64_t until_ns)
+/* Returns how many members have not answered, or -ENOMEM. */
+static int ask_members(struct pipeline *p)
 {
     sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_grants_tag };
     sluice_v1_NodeReply *reply = calloc(CLUSTER_MEMBERS_MAX, sizeof *reply);
@@ -61,13 +51,8 @@ static int ask_members(struct pipeline *p, uint64_t until_ns)
     request.body.grants.digest = removals_digest(p->auth);
     pthread_mutex_unlock(&p->files_lock);
     n = cluster_ask_all(p->cluster, &request, ANSWER_NS, member, reply);
-    for (int i = 0; i < n; i++) {
-        const uint16_t node = (uint16_t)member[i].node;
-
-        if (!learn(p, node, &request, &reply[i]))
-            silent += clock_monotonic_ns() >= until_ns ||
-                      !is_of_earlier_release(p, node, &request, &reply[i]);
-    }
+    for (int i = 0; i < n; i++)
+        silent += !learn(p, (uint16_t)member[i].node, &request, &reply[i]);
     free(reply);
     pthread_mutex_lock(&p->files_lock);
     e = removals_apply(p->auth);
@@ -165,12 +150,10 @@ int pipeline_removals_catch_up(struct pipeline *p)
 
     if (!removals_are_shared(p->auth))
         return 0;
-    silent = ask_members(p, until_ns);
+    silent = ask_members(p);
     while (silent > 0 && clock_monotonic_ns() < until_ns) {
         (void)poll(NULL, 0, START_PAUSE_MS);
-        const int now = ask_members(p, until_ns);
-
-        silent = now < silent ? now : silent; /* the last round may be too late to find out */
+        silent = ask_members(p);
     }
     if (silent > 0)
         report_info("removals_unheard",
@@ -187,7 +170,7 @@ int pipeline_removals_catch_up(struct pipeline *p)
 int pipeline_removals_step(void *arg, struct job *j)
 {
     struct pipeline *p = arg;
-    int e = ask_members(p, 0);
+    int e = ask_members(p);
 
     e = e < 0 ? e : check_membership(p) ?: ask_voters(p);
     pthread_mutex_lock(&p->files_lock);

@@ -315,13 +315,13 @@ static int has_entries(struct days *d, uint64_t day, bool is_oldest, json_t **re
     return e ?: has;
 }
 
-int days_mend(struct days *d, uint64_t day, bool is_oldest, bool may_write)
+int days_mend(struct days *d, uint64_t day, bool is_oldest)
 {
     json_t *loss = NULL;
     int e = has_entries(d, day, is_oldest, &loss);
 
-    if (e < 0 || !may_write)
-        e = e > 0 ? DAYS_HAS : DAYS_LACKS;
+    if (e < 0)
+        e = DAYS_LACKS;
     else if (e > 0) /* the edition's writer may have stopped before the mark */
         e = (d->marked < d->edition ? mark(d, day, d->edition) : 0) ?: DAYS_HAS;
     else

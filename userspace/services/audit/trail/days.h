@@ -72,6 +72,6 @@ int days_upload(struct days *d, uint64_t day, int edition, bool takes_short);
  * and the local day is whole. An object that cannot be read is DAYS_LACKS, so that it does not hold
  * the log. is_oldest: the node has no earlier day. */
 enum { DAYS_LACKS, DAYS_HAS, DAYS_ADDED };
-int days_mend(struct days *d, uint64_t day, bool is_oldest, bool may_write);
+int days_mend(struct days *d, uint64_t day, bool is_oldest);
 
 #endif

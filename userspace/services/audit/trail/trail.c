@@ -216,7 +216,7 @@ static int write_step(void *arg, struct job *j)
 
 static int compare_day(struct trail *t, struct days *d, uint64_t day, bool is_oldest)
 {
-    const int e = days_mend(d, day, is_oldest, cluster_writes(t->cluster, PEER_VERSION_FINISH));
+    const int e = days_mend(d, day, is_oldest);
 
     if (e == DAYS_ADDED)
         report_warn("audit_edition",

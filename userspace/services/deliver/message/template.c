@@ -179,12 +179,6 @@ static int subject_check(const struct template *t, const struct yaml_node *n, st
     return 0;
 }
 
-static bool is_recent(const struct template_part *p)
-{
-    return p->field > FIELD_ATTRIBUTE ||
-           (p->field == FIELD_MEMBER && event_member_is_extra(p->member));
-}
-
 int template_read(struct template *ret, const struct yaml_node *n, enum template_context context,
                   struct text_fault *f)
 {
@@ -218,7 +212,6 @@ int template_read(struct template *ret, const struct yaml_node *n, enum template
             return spec_fault(f, n, "a {{ in this template has no }}");
         if (field_read(&ret->part[ret->parts], n, open + 2, close, f) < 0)
             return -EINVAL;
-        ret->is_recent |= is_recent(&ret->part[ret->parts]);
         ret->has_secret |= ret->part[ret->parts].field == FIELD_SECRET;
         ret->of_event |= ret->part[ret->parts++].field >= FIELD_EVENT;
         at = close + 2;

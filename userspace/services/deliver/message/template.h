@@ -37,7 +37,6 @@ struct template
     enum template_context context;
     bool of_event;   /* a field comes from the event */
     bool has_secret; /* one is {{secret}} */
-    bool is_recent;  /* one comes from its envelope or Event.extra, which earlier releases lack */
 };
 
 struct template_values {

@@ -56,8 +56,6 @@ struct target_spec {
     char text[TARGET_ADDRESS_BYTES];
     const char *log_type;   /* TARGET_LOG: the name of the new events' type */
     struct key128 log_form; /* TARGET_LOG: a hash of the keys that shape the new events */
-    const char *recent_key; /* one that nodes before peer version 6 cannot read; NULL: none */
-    bool has_recent_field;  /* a template has one that nodes before peer version 7 do not know */
     enum event_shape shape; /* of events as JSON: the rule sets it */
     uint32_t batch;         /* events in one attempt at most: 1 to TARGET_BATCH_MAX */
     uint32_t wait_ms;       /* a batch that is not full waits so long for more events */

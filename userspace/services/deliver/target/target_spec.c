@@ -156,7 +156,6 @@ static int template_of(struct reading *r, const char *key, enum template_context
 {
     const int e = has(r, key) ? template_read(ret, yaml_child(r->group, key), context, r->f) : 0;
 
-    r->spec->has_recent_field |= ret->is_recent;
     if (e == 0 && ret->has_secret && !has(r, "secret_body"))
         return refuse(r, key, SECRET_FIELD_FAULT);
     return e;
@@ -204,7 +203,6 @@ static int named_read(struct reading *r, const char *key, enum template_context 
         named->name = n->name;
         if (e < 0)
             return e;
-        r->spec->has_recent_field |= named->value.is_recent;
         if (named->value.has_secret)
             return spec_fault(r->f, n, SECRET_FIELD_FAULT);
         if (context == TEMPLATE_HEADER && named->value.of_event && r->spec->batch > 1)
@@ -592,10 +590,6 @@ int target_spec_read(struct target_spec *ret, const struct yaml_node *n, struct 
     if (!r.o->tls && (has(&r, "ca") || has(&r, "cert")))
         return refuse(&r, has(&r, "ca") ? "ca" : "cert", "ca, cert and key need a target with TLS");
     text_make(ret, r.at);
-    ret->recent_key = has(&r, "creds")  ? "creds"
-                      : has(&r, "nkey") ? "nkey"
-                      : has(&r, "ehlo") ? "ehlo"
-                                        : NULL;
     return 0;
 }
 

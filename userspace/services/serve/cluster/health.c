@@ -36,13 +36,6 @@ const char *cluster_role(const sluice_v1_ClusterMember *m)
     return strcmp(m->status.role, "follower") == 0 && !m->member.voter ? "standby" : m->status.role;
 }
 
-const char *cluster_release(const sluice_v1_NodeStatus *n)
-{
-    if (strcmp(n->version, "0.1.0") != 0)
-        return n->version;
-    return n->peer_version >= PEER_VERSION_AUDIT ? "0.3" : "before 0.4";
-}
-
 const char *cluster_place(char ret[CLUSTER_PLACE_BYTES], const char *address)
 {
     snprintf(ret, CLUSTER_PLACE_BYTES, "%.*s", (int)strcspn(address, "/"), address);
@@ -373,11 +366,10 @@ static void judge_upgrade(const sluice_v1_ClusterStatusResponse *s, const struct
         leader != NULL && leader->writes_version != 0 ? leader : &s->self;
 
     if (n->writes_version != 0 && n->writes_version < s->self.peer_version)
-        problem_say(
-            to, PROBLEM_UPGRADE, "",
-            "the upgrade to %s is not finished, so nodes can still go back: once all run it "
-            "well, run sluice cluster upgrade finish",
-            s->self.version);
+        problem_say(to, PROBLEM_UPGRADE, "",
+                    "the upgrade to %s is not finished: once all nodes run it well, "
+                    "run sluice cluster upgrade finish",
+                    s->self.version);
 }
 
 bool cluster_member_waits(char ret[CLUSTER_WAITS_BYTES], const sluice_v1_ClusterStatusResponse *s)

@@ -43,9 +43,6 @@ const sluice_v1_NodeStatus *cluster_leader(const sluice_v1_ClusterStatusResponse
 /* "leader", "follower", "standby", "silent" ... */
 const char *cluster_role(const sluice_v1_ClusterMember *m);
 
-/* The version of a node, or its release if that is one of those that all call themselves 0.1.0. */
-const char *cluster_release(const sluice_v1_NodeStatus *n);
-
 /* HOST:PORT of a member's address. */
 #define CLUSTER_PLACE_BYTES 272u
 const char *cluster_place(char ret[CLUSTER_PLACE_BYTES], const char *address);

@@ -38,11 +38,11 @@ static json_t *member_json(const sluice_v1_ClusterMember *m, const sluice_v1_Nod
     if (lag.known)
         JSON_ADD(o, MEMBER("lagEntries", lag.entries), MEMBER("lagBytes", lag.bytes),
                  MEMBER("lagSeconds", lag.seconds));
-    return JSON_ADD(
-        o, FIELDS(n, log_bytes, disk_free_bytes, disk_full),
-        MEMBER("certificateUntil", n->certificate_until_s),
-        MEMBER("certificateEndsWith", n->cas.ending), MEMBER("release", cluster_release(n)),
-        MEMBER("digest", hex_put(digest, n->digest, sizeof n->digest)), FIELDS(n, change));
+    return JSON_ADD(o, FIELDS(n, log_bytes, disk_free_bytes, disk_full),
+                    MEMBER("certificateUntil", n->certificate_until_s),
+                    MEMBER("certificateEndsWith", n->cas.ending), MEMBER("release", n->version),
+                    MEMBER("digest", hex_put(digest, n->digest, sizeof n->digest)),
+                    FIELDS(n, change));
 }
 
 /* NULL if the node has made no list. */

@@ -54,8 +54,7 @@ struct cluster_gaps;
 struct cluster_rules;
 struct positions;
 struct settings;
-void caps_count_gaps(struct caps *caps, const struct cluster_gaps *g, bool may_widen,
-                     uint64_t now_ns);
+void caps_count_gaps(struct caps *caps, const struct cluster_gaps *g, uint64_t now_ns);
 void caps_count_subscriptions(struct caps *caps, const struct positions *p, uint64_t now_ns);
 void caps_count_rules(struct caps *caps, const struct cluster_rules *rules);
 void caps_count_settings(struct caps *caps, const struct settings *s);

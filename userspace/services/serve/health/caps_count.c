@@ -17,10 +17,8 @@
 
 #define UNUSED_NAMES 3u
 
-void caps_count_gaps(struct caps *caps, const struct cluster_gaps *g, bool may_widen,
-                     uint64_t now_ns)
+void caps_count_gaps(struct caps *caps, const struct cluster_gaps *g, uint64_t now_ns)
 {
-    const uint32_t streams_limit = may_widen ? CLUSTER_STREAMS_MAX : cluster_streams_limit(g);
     uint32_t runs = 0, streams = 0, feeds = 0;
 
     for (const sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs; run++) {
@@ -33,7 +31,8 @@ void caps_count_gaps(struct caps *caps, const struct cluster_gaps *g, bool may_w
         feeds += !streams_feed_is_spare(&g->feed[i], now_ns);
     caps->of[CAP_PRODUCER_RUNS] = (struct cap_use){ runs, CLUSTER_RUNS_MAX };
     /* Markers may have places beyond the limit. */
-    caps->of[CAP_STREAMS] = (struct cap_use){ MIN(streams, streams_limit), streams_limit };
+    caps->of[CAP_STREAMS] =
+        (struct cap_use){ MIN(streams, CLUSTER_STREAMS_MAX), CLUSTER_STREAMS_MAX };
     caps->of[CAP_GAPS] = (struct cap_use){ g->n, cluster_gaps_limit(g) };
     caps->of[CAP_FEEDS] = (struct cap_use){ feeds, CLUSTER_FEEDS_MAX };
 }

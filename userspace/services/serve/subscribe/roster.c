@@ -357,7 +357,7 @@ static enum urgency urgency_of(const struct group_member *m, const struct roster
     return round->now_ns >= m->written_ns + RENEW_NS / 2 ? DUE_WITH_OTHERS : NOT_DUE;
 }
 
-/* Adds the fields about rollbacks and reports, which release 0.7 does not know. */
+/* Adds the fields about rollbacks and reports. */
 static void add_results(sluice_v1_PositionChange *c, const struct group_member *m)
 {
     if (m->grant.generation == 0) {
@@ -391,9 +391,9 @@ static void add_change(struct roster_round *round, struct group_member *m)
         c->kind = KIND(WANT);
     if (c->kind != KIND(JOIN))
         c->pattern[0] = '\0';
-    if (!round->knows_skips || (c->kind != KIND(JOIN) && !s.lacks_name))
+    if (c->kind != KIND(JOIN) && !s.lacks_name)
         c->member_name[0] = '\0';
-    if (round->knows_skips && c->kind == KIND(LEAVE))
+    if (c->kind == KIND(LEAVE))
         c->failed = m->failed;
     if (makes_name) {
         m->has_made_name = true;
@@ -403,8 +403,7 @@ static void add_change(struct roster_round *round, struct group_member *m)
         c->index = m->committed.index;
         c->slot = m->committed.slot;
     }
-    if (round->knows_skips)
-        add_results(c, m);
+    add_results(c, m);
 }
 
 /* Adds the members with the oldest changes first, so that none starves if not all changes fit. */
@@ -474,8 +473,7 @@ static void refuse_misfit(struct group_member *m, const struct positions *p)
 }
 
 /* Takes the assignment that the member's JOIN has granted. */
-static void take_grant(struct group_member *m, const sluice_v1_NamedPosition *first, uint64_t held,
-                       bool may_catch_up)
+static void take_grant(struct group_member *m, const sluice_v1_NamedPosition *first, uint64_t held)
 {
     struct member_grant *g = &m->grant;
 
@@ -495,7 +493,7 @@ static void take_grant(struct group_member *m, const sluice_v1_NamedPosition *fi
             g->shares.began[k] = (struct ingestion_id){ 0, at->began_index, at->began_slot };
         if (at->failed_over || (at->rollback && m->results_epoch != 0))
             g->rollback |= share_bit(k);
-        g->rollback_epoch[k] = may_catch_up ? share_rollback_epoch(at, 1) : 0;
+        g->rollback_epoch[k] = share_rollback_epoch(at, 1);
         g->is_unproven |= at->rollback && !at->failed_over;
     }
     m->results_epoch = held != 0 ? 0 : m->results_epoch;
@@ -527,7 +525,7 @@ static void written(struct group_member *m, const sluice_v1_PositionChange *c,
         if (m->state == MEMBER_NEW)
             m->state = MEMBER_JOINING;
         else if (c->kind == KIND(JOIN))
-            take_grant(m, first, standing_of(m, round->positions).held_here, round->knows_skips);
+            take_grant(m, first, standing_of(m, round->positions).held_here);
     }
     check_assignment(m, round->positions);
 }
@@ -547,8 +545,7 @@ void roster_written(struct roster *r, struct roster_round *round)
  * Full disks do not pass like an election, so a member that has nothing to lose is told soon. */
 static void failed(struct group_member *m, uint64_t now_ns, const struct roster_failure *why)
 {
-    const bool is_hopeless =
-        why->lacks_groups || (why->is_full && is_active(m) && m->grant.number == 0);
+    const bool is_hopeless = why->is_full && is_active(m) && m->grant.number == 0;
 
     m->has_failed = true;
     if (is_active(m) && m->state == MEMBER_NEW && m->has_heartbeats && why->is_stale &&
@@ -557,10 +554,7 @@ static void failed(struct group_member *m, uint64_t now_ns, const struct roster_
     if (now_ns < m->written_ns + (is_hopeless ? REFUSE_NS : PATIENCE_NS))
         return;
     m->is_done = true;
-    if (why->lacks_groups)
-        refuse(m, CODE(SUBSCRIPTION), "%s", why->sentence);
-    else
-        refuse(m, CODE(NOT_READY), "%s cannot be held now: %s", m->ask.name, why->sentence);
+    refuse(m, CODE(NOT_READY), "%s cannot be held now: %s", m->ask.name, why->sentence);
 }
 
 void roster_failed(struct roster *r, struct roster_round *round, const struct roster_failure *why)

@@ -37,8 +37,7 @@ struct roster_round {
     bool is_behind;                    /* the node may lack recent entries */
     uint64_t epoch;                    /* the node's, read before the positions; 0: it has none */
     uint64_t now_ns, unix_ns;          /* when the round began */
-    bool knows_skips;                  /* the cluster may write the formats of PEER_VERSION_SKIPS */
-    bool keeps_rollbacks;              /* and those of PEER_VERSION_DEFAULTS */
+    bool keeps_rollbacks; /* the cluster may write the formats of PEER_VERSION_DEFAULTS */
 
     /* roster_prepare() sets these. The caller lowers n to the changes that fit into its entry. */
     sluice_v1_PositionChange change[ROSTER_CHANGES_MAX];
@@ -50,9 +49,8 @@ struct roster_round {
 /* The reason why an entry is not known to be applied. It may still be committed. */
 struct roster_failure {
     const char *sentence;
-    bool is_stale;     /* the node is behind its cluster, which heartbeats tell the members */
-    bool is_full;      /* the cluster has no room for the entry */
-    bool lacks_groups; /* the cluster's upgrade is not finished */
+    bool is_stale; /* the node is behind its cluster, which heartbeats tell the members */
+    bool is_full;  /* the cluster has no room for the entry */
 };
 
 void roster_prepare(struct roster *r, struct roster_round *round);

@@ -39,20 +39,13 @@ static uint64_t epoch_of(const struct roster_writer *w)
     return freshness_of_cluster(w->config.cluster, clock_monotonic_ns()).epoch;
 }
 
-static void report_failure(struct roster_writer *w, bool knows_groups, int e, const char *sentence)
+static void report_failure(struct roster_writer *w, int e, const char *sentence)
 {
     const sluice_v1_Freshness node = freshness_of_cluster(w->config.cluster, clock_monotonic_ns());
     struct roster_failure why = { .sentence = sentence,
                                   .is_stale = heartbeat_is_stale(&node),
                                   .is_full = e == -ENOSPC };
 
-    /* Only a current node can tell that the upgrade is not finished. */
-    why.lacks_groups = !knows_groups && node.lag_ms < HEARTBEAT_CURRENT_MS;
-    if (why.lacks_groups)
-        why.sentence = "consumer groups need release 0.7 on all nodes, and a finished upgrade: run "
-                       "`sluice cluster upgrade finish`";
-    else if (!knows_groups)
-        why.sentence = "this node is behind its cluster";
     roster_failed(w->roster, &w->round, &why);
 }
 
@@ -70,13 +63,10 @@ static bool write_entry(struct roster_writer *w)
 {
     struct cluster *c = w->config.cluster;
     struct roster_round *round = &w->round;
-    const bool knows_groups = cluster_writes(c, PEER_VERSION_GROUPS);
     char sentence[HOLDS_SENTENCE_BYTES] = "";
-    int e = knows_groups ? 0 : -EOPNOTSUPP;
+    int e = holds_write(c, round->epoch, round->change, &round->n, wait_ns(w), sentence,
+                        sizeof sentence);
 
-    e = e
-            ?: holds_write(c, round->epoch, round->change, &round->n, wait_ns(w), sentence,
-                           sizeof sentence);
     w->entry_ns = e == 0 || e == -ETIMEDOUT ? clock_monotonic_ns() - round->now_ns : 0;
     e = e ?: cluster_call(c, copy_positions, w);
     if (e == 0 && epoch_of(w) != round->epoch)
@@ -84,7 +74,7 @@ static bool write_entry(struct roster_writer *w)
     if (e == 0)
         roster_written(w->roster, round);
     else
-        report_failure(w, knows_groups, e, sentence[0] != '\0' ? sentence : strerror(-e));
+        report_failure(w, e, sentence[0] != '\0' ? sentence : strerror(-e));
     return e == 0;
 }
 
@@ -101,7 +91,6 @@ static bool run_round(struct roster_writer *w)
     round->epoch = node.epoch;
     round->is_behind = node.lag_ms >= HEARTBEAT_CURRENT_MS;
     round->keeps_rollbacks = cluster_writes(w->config.cluster, PEER_VERSION_DEFAULTS);
-    round->knows_skips = cluster_writes(w->config.cluster, PEER_VERSION_SKIPS);
     if (cluster_call(w->config.cluster, copy_positions, w) < 0)
         return false;
     roster_prepare(w->roster, round);

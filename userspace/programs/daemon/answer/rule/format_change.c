@@ -45,30 +45,14 @@ int format_list(struct asked *a)
 static int check_set(struct asked *a)
 {
     const sluice_v1_RuleRequest *r = a->request;
-    int node = cluster_lacking(a->p->cluster, PEER_VERSION_FLOWS);
     char error[MAPPING_ERROR_BYTES];
     struct mapping *m = NULL;
     int e;
 
-    if (node < 0)
-        return asked_refuse(a, node, "this node is being stopped");
-    if (node > 0)
-        return asked_refuse(a, -EOPNOTSUPP, "%s: formats need all nodes, with this release",
-                            cluster_lack((uint32_t)node).text);
     e = mapping_compile(&m, r->name, r->text, strlen(r->text), error);
     if (e < 0)
         return asked_refuse(a, e, "%s", error);
-    node = mapping_needs_release_0_5(m) ? cluster_lacking(a->p->cluster, PEER_VERSION_WITHDRAW)
-           : mapping_needs_finish(m)    ? cluster_lacking(a->p->cluster, PEER_VERSION_FINISH)
-           : mapping_is_extended(m)     ? cluster_lacking(a->p->cluster, PEER_VERSION_BARS)
-                                        : 0;
     mapping_free(m);
-    if (node < 0)
-        return asked_refuse(a, node, "this node is being stopped");
-    if (node > 0)
-        return asked_refuse(a, -EOPNOTSUPP,
-                            "%s: earlier releases do not know all keys of this mapping",
-                            cluster_lack((uint32_t)node).text);
     if (!formats_have_room(&a->rules, r->name, strlen(r->text)))
         return asked_refuse(a, -ENOSPC, "a cluster has at most %u formats, with %u KiB together",
                             FORMATS_MAX, CLUSTER_FORMATS_BYTES >> 10);

@@ -17,17 +17,16 @@
 #define TRIES        5u /* while other operators change rules, too */
 
 /* Any member may come to lead, and has to read the rule then. */
-static int check_members(struct asked *a, const char *name, uint16_t version, const char *kind,
-                         const char *part)
+static int check_members(struct asked *a, const char *name, const char *key)
 {
-    const int node = part != NULL ? cluster_lacking(a->p->cluster, version) : 0;
+    const int node = key != NULL ? cluster_lacking(a->p->cluster, PEER_VERSION_DEFAULTS) : 0;
 
     if (node < 0)
         return asked_refuse(a, node, "this node is being stopped");
-    return node == 0
-               ? 0
-               : asked_refuse(a, -EOPNOTSUPP, "%s: %s: %s%s needs all nodes, with this release",
-                              name, cluster_lack((uint32_t)node).text, kind, part);
+    return node == 0 ? 0
+                     : asked_refuse(a, -EOPNOTSUPP,
+                                    "%s: %s: the key %s needs all nodes, with this release", name,
+                                    cluster_lack((uint32_t)node).text, key);
 }
 
 static int check_functions(struct asked *a, const struct rule_definition *d)
@@ -51,12 +50,9 @@ static int check_targets(struct asked *a, const struct rule_definition *d)
 
     for (unsigned i = 0; i < RULE_TARGETS_MAX; i++) {
         const struct target_spec *s = &d->target[i].spec;
-        int e;
 
         if (!d->target[i].is_there)
             continue;
-        if ((e = check_members(a, d->name, PEER_VERSION_LOGINS, "the key ", s->recent_key)) < 0)
-            return e;
         if (target_spec_check(s, &a->p->config->rules, why) < 0)
             return asked_refuse(a, -EACCES, "%s: %s: %s", d->name, d->target[i].name, why);
         if (target_load(s->kind, why) < 0) /* no refusal: it may be installed at any time */
@@ -68,8 +64,7 @@ static int check_targets(struct asked *a, const struct rule_definition *d)
                                 "type.%s NUMBER` makes it, with a number from 64 to 127",
                                 d->name, d->target[i].name, s->log_type, s->log_type);
     }
-    return check_members(a, d->name, PEER_VERSION_FLOWS, "", rule_recent_part(d))
-               ?: check_members(a, d->name, PEER_VERSION_DEFAULTS, "the key ", rule_newest_key(d));
+    return check_members(a, d->name, rule_newest_key(d));
 }
 
 /* rule: the one that d replaces, or NULL. */
