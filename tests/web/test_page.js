@@ -202,7 +202,7 @@ const tests = {
       await new Promise(resolve => socket.send(heartbeat, node.port, '127.0.0.1', () => socket.close(resolve)))
     }
     await open('gaps')
-    await sees('tbody tr', HOSTILE + '1243')
+    await sees('tbody tr', HOSTILE + '1243 batches')
     await sees('.tiles', 'Batches received2Recovered0Missing3')
     await fits('gaps')
     await node.cli('gaps', 'accept', '--all')
@@ -210,7 +210,7 @@ const tests = {
     await sees('.tiles', 'Accepted as lost3Open gaps0')
     await sees('tbody tr', 'accepted')
     await open('events', { source: 'feed-1' })
-    await sees('#found', 'this time has gaps')
+    await sees('#found', 'this time has 1 gap')
     await node.cli('gaps', 'dismiss', HOSTILE)
   },
   async 'a feed is shown with its last error as text'() {

@@ -14,6 +14,7 @@
     F(format_js, "format.js") \
     F(main_js, "main.js") \
     F(metrics_js, "metrics.js") \
+    F(periods_js, "periods.js") \
     F(plot_js, "plot.js") \
     F(requests_js, "requests.js") \
     F(style_css, "style.css") \

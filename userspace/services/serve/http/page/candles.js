@@ -1,7 +1,9 @@
 // candles.js - the chart of one symbol over the whole range of a query. The range decides the length of the bars.
-import { bad, button, make, note } from './elements.js'
-import { clock, count, seconds, short, unix, zone } from './format.js'
-import { colour, plot, valueAxis, zoomOf, zoomText } from './plot.js'
+// It is that of the view's From and To, which a zoom changes.
+import { bad, button, make, note, shape, show } from './elements.js'
+import { between, clock, count, seconds, short, unix, zone } from './format.js'
+import { lacksOf, marks, ofGap, ofWithdrawal } from './periods.js'
+import { colour, plot, valueAxis } from './plot.js'
 import { Refusal } from './requests.js'
 
 /** @typedef {import('./view.js').View} View */
@@ -17,22 +19,17 @@ const TYPES = [['trade', 'trades'], ['_bar', 'stored bars'], ['quote', 'the mid 
 /** By the codes of a response's warnings. @type {Record<string, string>} */
 const WARNINGS = {
   stale: 'The range reaches beyond what this node knows, so events may be missing.',
-  withdrawn: 'These bars need withdrawn events that are not replaced yet.',
+  withdrawn: 'Withdrawn events may be missing.',
   'ambiguous-date': 'A daily bar at an end of the range may be that of another date: give its zone.',
   'unread-date': 'Archived daily bars at an end of the range may be missing: give their zone.',
   'stored-bars-left-out': 'Stored bars are left out, because bars of this length cannot be made of them: choose longer bars.',
   unchecked: 'An earlier release has summed up some of these trades, so they are not checked for second feeds, currencies or sale conditions.',
   'conditions-ignored': 'Trades with special sale conditions count in full until the upgrade is finished: choose the sale conditions.',
-  'utc-days': 'These bars have the days of UTC: give a zone, or set time.zone for the cluster.',
-  'new-york-time': 'Until the upgrade is finished, a time without a zone is read as New York time.',
   'day-twice': 'One source has two stored bars for the same day, as after loads in two zones: withdraw the wrong load.'
 }
 
-/** @param {string[]} [codes] */
-export const warningsOf = (codes = []) => codes.filter(code => code in WARNINGS).map(code => bad(' ' + WARNINGS[code]))
-
-/** @param {number | string | null} [gaps] */
-export const gapsOf = gaps => Boolean(gaps) && bad(' Events may be missing: this time has gaps.')
+/** @param {string[]} [codes] @param {number} [withdrawn] the events that lacksOf() has told of already */
+export const warningsOf = (codes = [], withdrawn = 0) => codes.filter(code => code in WARNINGS && !(code === 'withdrawn' && withdrawn)).map(code => bad(' ' + WARNINGS[code]))
 
 const prices = new Intl.NumberFormat('en', { maximumSignificantDigits: 10 })
 
@@ -42,23 +39,12 @@ async function ends(view, query) {
   return last ? [(await view.events('/events', { ...query, limit: 1 }))[0] ?? last, last] : []
 }
 
-/** Days that the chart has chosen itself are those of its axis, if the node asks for a zone. @param {View} view @param {Query} query */
-async function askBars(view, query) {
-  try {
-    return await view.json('/bars', query)
-  } catch (error) {
-    if (!(error instanceof Refusal) || error.status !== 400 || view.query.length || query['time-zone'] || LENGTHS[String(query.length)] < LENGTHS['1d']) throw error
-    const answer = await view.json('/bars', { ...query, 'time-zone': 'UTC' })
-    return { ...answer, warnings: [...answer.warnings ?? [], 'utc-days'] }
-  }
-}
-
 /**
  * The bars of the first type that has events.
- * @param {View} view @param {Query} filter @param {number} room for so many bars
- * @returns {Promise<{ bars: Bar[], length: number, text: string, gaps?: number, warnings?: string[] } | undefined>}
+ * @param {View} view @param {Query} filter @param {(number | undefined)[]} bounds of its range @param {number} room for so many bars
+ * @returns {Promise<{ bars: Bar[], length: number, text: string, type: string } & Remarks | undefined>}
  */
-async function load(view, filter, room) {
+async function load(view, filter, bounds, room) {
   for (const [type, origin] of TYPES.filter(([name]) => !filter.type || String(filter.type).replace(/^bar$/, '_bar') === name)) {
     const query = { ...filter, type }, own = await ends(view, query), last = own[1]
     if (!last) continue
@@ -66,15 +52,15 @@ async function load(view, filter, room) {
     // Without a type, the node continues stored bars with trades, if those bars divide the length.
     const older = type === 'trade' && !filter.type ? await ends(view, { ...filter, type: '_bar' }) : []
     const olderLength = (older[1]?.lengthNs ?? 0) / 1e9, joins = (wanted ?? LENGTHS['1w']) % olderLength === 0
-    const times = [...own, ...(joins ? older : [])].map(e => unix(e.timestamp)), span = Math.max(...times) - Math.min(...times)
+    const times = [...own, ...(joins ? older : [])].map(e => unix(e.timestamp)), span = (bounds[1] ?? Math.max(...times)) - (bounds[0] ?? Math.min(...times))
     const stored = (last.lengthNs ?? 0) / 1e9, unit = joins ? olderLength : stored
     const least = wanted ? Math.max(wanted, span / BARS_MAX) : span / room
     const [name, length] = Object.entries(LENGTHS).find(([, s]) => s >= least && (!unit || s % unit === 0)) ?? ['1w', LENGTHS['1w']]
     const join = async () => {
       const options = type === 'trade' ? { ...filter, conditions: view.query.conditions } : query
-      const { bars, cut, gaps, warnings } = await askBars(view, { ...options, length: name, price: type === 'quote' ? 'mid' : '' })
+      const answer = await view.json('/bars', { ...options, length: name, price: type === 'quote' ? 'mid' : '' }), { bars, cut } = answer
       const cuts = cut ? ` The range cuts the ${cut === 'from' ? 'first' : cut === 'to' ? 'last' : 'first and the last'} bar's period.` : ''
-      return { bars, length, gaps, warnings, text: `${count(bars.length, 'bar')} of ${name}, from ${joins ? 'stored bars and ' : ''}${origin}.` + (length > wanted ? ' Zoom in for shorter ones.' : '') + cuts }
+      return { ...answer, length, type, text: `${count(bars.length, 'bar')} of ${name}, from ${joins ? 'stored bars and ' : ''}${origin}.` + (length > wanted ? ' Zoom in for shorter ones.' : '') + cuts }
     }
     // Stored bars are joined only if the node can do it: they must divide the period, and lie within it.
     if (!stored || stored < least) {
@@ -85,12 +71,13 @@ async function load(view, filter, room) {
       }
     }
     // Months differ by up to a tenth. A bar that was sent again replaces the earlier one.
-    const all = await view.events('/events', { ...query, limit: BARS_MAX, order: 'newest' })
+    /** @type {{ events: LogEvent[] } & Remarks} */
+    const { events: all, ...remarks } = await view.json('/events', { ...query, limit: BARS_MAX, order: 'newest' })
     const alike = all.filter(e => Math.abs((e.lengthNs ?? 0) / 1e9 / stored - 1) < 0.11)
     // Only the node knows which sources and venues add up.
     if (alike.some(e => e.source !== last.source || e.venue !== last.venue)) return join()
     const bars = [...new Map(alike.toReversed().map(e => [e.timestamp, { ...e, time: e.timestamp }])).values()]
-    return { bars, length: stored, text: `${count(bars.length, 'stored bar')} of ${seconds(stored)}.` + (all.length === BARS_MAX ? ' The range has older ones, too.' : '') }
+    return { ...remarks, bars, length: stored, type, text: `${count(bars.length, 'stored bar')} of ${seconds(stored)}.` + (all.length === BARS_MAX ? ' The range has older ones, too.' : '') }
   }
 }
 
@@ -121,24 +108,33 @@ function draw(u, length) {
 export function candles(view, filter, isPaused) {
   const body = view.card(String(filter.symbol)), said = make('div', { id: 'bars' })
   const place = make('div', { class: 'plot', role: 'group', 'aria-label': 'Prices and volumes. The arrow keys move the crosshair.' })
-  const level = make('div', { class: 'level', hidden: true })
+  const level = make('div', { class: 'level', hidden: true }), marked = shape('svg', { class: 'marks' })
   /** @type {Bar[]} */
   let bars = []
-  let length = 1, isLoaded = false, range = zoomOf(view.query.zoom) ?? [0, 1]
-  /** Whole bars are chosen. @param {number[]} [to] */
-  const zoom = to => view.go({ ...view.query, zoom: zoomText(to && [Math.floor(to[0] / length) * length, Math.ceil(to[1] / length) * length]) })
+  let length = 1, isLoaded = false, range = [0, 1]
+  /** The nearest time at which a bar begins. Bars follow the zone's days, so it counts from the bar before. @param {number} time */
+  function snap(time) {
+    const bar = bars.findLast(b => unix(b.time) <= time) ?? bars[0], start = bar ? unix(bar.time) : 0
+    return start + Math.round((time - start) / length) * length
+  }
+  /** Puts at least one whole bar into From and To, or else empties them. @param {number[]} [chosen] */
+  function zoom(chosen) {
+    if (!chosen) return view.go({ ...view.query, after: '', from: '', to: '' })
+    const [from, to] = chosen.map(snap), middle = snap((chosen[0] + chosen[1] - length) / 2)
+    view.go({ ...view.query, after: '', ...(from < to ? between(from, to) : between(middle, middle + length)) })
+  }
   /** @param {string} text @param {number} from @param {number} to as parts of the present range */
-  const move = (text, from, to) => button(text, () => { if (isLoaded) zoom([from, to].map(part => range[0] + part * (range[1] - range[0]))) })
+  const move = (text, from, to) => button(text, () => { if (isLoaded && range.every(Number.isFinite)) zoom([from, to].map(part => range[0] + part * (range[1] - range[0]))) })
   body.append(make('div', { class: 'tools' }, said, make('div', { class: 'buttons' }, move('Earlier', -0.5, 0.5), move('Later', 0.5, 1.5),
     move('Zoom in', 0.25, 0.75), move('Zoom out', -0.5, 1.5), button('Whole range', () => zoom()))), place)
-  // A bar is drawn at its time, so the axis begins half a bar earlier. Without the crosshair, the legend has the last bar.
-  const u = plot(place, view.signal, to => zoom(to?.map(time => time + length / 2)), {
+  // A bar is drawn in the middle of its period. Without the crosshair, the legend has the last bar.
+  const u = plot(place, view.signal, zoom, {
     height: 360,
     padding: [10, 0, 0, 32],
     cursor: { points: { show: false } },
     legend: { markers: { show: false } },
     scales: {
-      x: { range: () => [range[0] - length / 2, range[1] - length / 2] },
+      x: { range: () => [range[0], range[1]] },
       y: { range: (_, low, high) => { const span = high - low || Math.abs(high) / 100 || 1; return [low - 0.3 * span, high + 0.05 * span] } },
       volume: { range: (_, _low, high) => [0, 5.5 * (high || 1)] }
     },
@@ -158,19 +154,26 @@ export function candles(view, filter, isPaused) {
       }]
     }
   })
-  u.over.append(level)
+  u.over.append(marked, level)
   view.watch(said, async () => {
     if (isLoaded && isPaused()) return
-    const found = await load(view, filter, Math.max(70, body.clientWidth / BAR_PIXELS))
+    const { from, to } = await view.bounds(), bounds = [from, to].map(time => (time ? unix(time) : undefined))
+    const found = await load(view, filter, bounds, Math.max(70, body.clientWidth / BAR_PIXELS))
+    /** @type {Gaps | undefined} */
+    const listed = found && await view.json('/gaps', { ...view.range, symbol: filter.symbol, source: filter.source, type: found.type })
+    const withdrawals = found?.withdrawals?.map(ofWithdrawal) ?? []
     bars = found?.bars ?? []
+    length = found?.length ?? length
+    const times = bars.map(b => unix(b.time)), volume = bars.reduce((sum, b) => sum + Number(b.volume ?? 0), 0)
+    range = [bounds[0] ?? Math.min(...times.slice(0, 1), ...withdrawals.map(p => p.from)),
+      bounds[1] ?? Math.max(...times.slice(-1).map(time => time + length), ...withdrawals.map(p => p.to + length))]
     place.hidden = bars.length === 0
     isLoaded = true
     if (!found || bars.length === 0) return [note('This range has no prices.')]
-    const times = bars.map(b => unix(b.time)), volume = bars.reduce((sum, b) => sum + Number(b.volume ?? 0), 0)
-    length = found.length
-    range = zoomOf(view.query.zoom) ?? [times[0], times[times.length - 1] + length]
-    u.setData([times, ...PARTS.map(part => bars.map(b => (b[part] == null ? null : Number(b[part]))))])
+    u.setData([times.map(time => time + length / 2), ...PARTS.map(part => bars.map(b => (b[part] == null ? null : Number(b[part]))))])
     u.setLegend({ idx: u.cursor.idx ?? undefined })
-    return [note(found.text, volume > 0 && ` The volume is ${short(volume)}.`, gapsOf(found.gaps), ...warningsOf(found.warnings))]
+    show(marked, ...marks([...listed?.gaps.map(ofGap) ?? [], ...withdrawals], range))
+    return [note(found.text, volume > 0 && ` The volume is ${short(volume)}.`, ...lacksOf(found, filter),
+      listed?.more && bad(` Only ${count(listed.gaps.length, 'gap')} are marked: zoom in.`), ...warningsOf(found.warnings, found.withdrawn))]
   }, 3000, 30)
 }

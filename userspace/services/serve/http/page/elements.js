@@ -16,6 +16,9 @@ function fill(element, attributes, children) {
 /** @template {keyof HTMLElementTagNameMap} K @param {K} name @param {Attributes} attributes @param {Child[]} children */
 export const make = (name, attributes = {}, ...children) => fill(document.createElement(name), attributes, children)
 
+/** An element of SVG. @param {string} name @param {Attributes} attributes @param {Child[]} children */
+export const shape = (name, attributes, ...children) => fill(document.createElementNS('http://www.w3.org/2000/svg', name), attributes, children)
+
 /** @param {Element} parent @param {Node[]} fresh */
 function patch(parent, fresh) {
   const old = [...parent.childNodes]
@@ -51,6 +54,8 @@ export const why = id => make('a', { href: url('#/why', { id }), class: 'mono wh
 
 /** @param {Child[]} children */
 export const note = (...children) => make('p', { class: 'note' }, ...children)
+
+export const loading = () => make('p', { class: 'empty', 'aria-busy': 'true' }, 'Loading …')
 
 /** @param {Child} text */
 export const bad = text => text && make('span', { class: 'bad' }, text)
@@ -108,8 +113,6 @@ export function table(rows, none, columns) {
 
 /** A bar of parts, which are placed in hundredths. @param {[tone: string, from: number, width: number][]} parts */
 export function bar(parts) {
-  /** @param {string} name @param {Attributes} attributes @param {Child[]} children */
-  const shape = (name, attributes, ...children) => fill(document.createElementNS('http://www.w3.org/2000/svg', name), attributes, children)
   return shape('svg', { class: 'bar', viewBox: '0 0 100 1', preserveAspectRatio: 'none', 'aria-hidden': 'true' },
     ...parts.map(([tone, x, width]) => shape('rect', { class: tone, x, width, height: 1 })))
 }

@@ -1,14 +1,16 @@
 // view.js - what a view gets: its parameters, a place for its cards, and requests that end when it is left.
-import { make, show, url } from './elements.js'
+import { loading, make, show, url } from './elements.js'
 import { zone } from './format.js'
 import { Refusal, ask, parse, reason, repeat } from './requests.js'
 
 const QUERY_MS = 70000 // the node ends a query after a minute
 
-/** @typedef {{ name: string, label: string, hint?: string, choices?: string[], kind?: 'check' | 'long' }} Field */
+/** @typedef {{ name: string, label: string, hint?: string, choices?: string[], kind?: 'check' | 'long' | 'time' }} Field */
 
-/** The field beside those of times. @type {Field} */
-export const ZONE = { name: 'time-zone', label: 'Zone', hint: "the cluster's" }
+/** @type {Field} */
+const ZONE = { name: 'time-zone', label: 'Zone', hint: "the cluster's" }
+/** The fields of a range. The node reads their times, so they take what the commands take. @type {Field[]} */
+export const RANGE = [{ name: 'from', label: 'From', hint: 'yesterday', kind: 'time' }, { name: 'to', label: 'To', hint: '1h ago', kind: 'time' }, ZONE]
 
 export class View {
   /** @param {string} name @param {Record<string, string | undefined>} query @param {Element} root @param {AbortSignal} signal */
@@ -17,6 +19,17 @@ export class View {
     this.query = query
     this.root = root
     this.signal = signal
+  }
+
+  /** The parameters of the range, for a request or a link. */
+  get range() {
+    return { from: this.query.from, to: this.query.to, 'time-zone': zone }
+  }
+
+  /** Asks the node which moments the range means now. @returns {Promise<{ from?: string, to?: string }>} in RFC 3339 */
+  async bounds() {
+    const { from, to } = this.query.from || this.query.to ? await this.json('/gaps', { ...this.range, limit: '0' }) : this.range
+    return { from, to }
   }
 
   /** Opens this view with other parameters. @param {Query} query */
@@ -61,7 +74,7 @@ export class View {
    */
   watch(body, draw, pauseMs = 3000, times = 10) {
     let isDrawn = false
-    if (!body.hasChildNodes()) show(body, make('p', { class: 'empty', 'aria-busy': 'true' }, 'Loading …'))
+    if (!body.hasChildNodes()) show(body, loading())
     repeat(this.signal, async () => {
       const children = await draw()
       if (children) show(body, ...children)

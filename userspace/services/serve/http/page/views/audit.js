@@ -2,6 +2,7 @@
 import { badge, code, facts, link, make, mono, note, table } from '../elements.js'
 import { moment, number, zoned } from '../format.js'
 import { Refusal } from '../requests.js'
+import { RANGE } from '../view.js'
 
 /** A signed note has its text, an empty line, and a line for each signature. @param {string} signed */
 function checkpoint(signed) {
@@ -13,16 +14,16 @@ function checkpoint(signed) {
 
 /** @param {import('../view.js').View} view */
 export function audit(view) {
-  const { actor, action, result, from, to, cursor } = view.query, filter = { actor, action, result, from, to }
+  const { actor, action, result, cursor } = view.query, filter = { actor, action, result, ...view.range }
   view.watch(view.card('Newest checkpoint'), () => view.ask('/checkpoint').then(async answer => checkpoint(await answer.text()), error => {
     if (error instanceof Refusal && error.status === 404) return [note(error.message)]
     throw error
   }), 10000)
   view.form([{ name: 'actor', label: 'Actor' }, { name: 'action', label: 'Action begins with', hint: 'config' },
-    { name: 'result', label: 'Result', choices: ['all', 'ok', 'refused', 'failed', 'started'] }, { name: 'from', label: 'From', hint: 'yesterday' }, { name: 'to', label: 'To' }])
+    { name: 'result', label: 'Result', choices: ['all', 'ok', 'refused', 'failed', 'started'] }, ...RANGE])
   view.watch(view.card(''), async () => {
     /** @type {{ entries: AuditEntry[], next: string | null, warning?: string }} */
-    const { entries, next, warning } = await view.json('/audit', { ...filter, cursor, limit: 100 })
+    const { entries, next, warning } = await view.json('/audit', { actor, action, result, ...await view.bounds(), cursor, limit: 100 })
     const notes = warning ? [note(`Warning: ${warning}.`)] : []
     return [...notes, table(entries, next ? 'This part of the trail has no such entry. Older parts may have.' : 'The trail has no such entry.', [
       [zoned('Time'), e => moment(e.time), 'whole'], ['Actor', e => e.actor && link(e.actor, 'audit', { ...filter, actor: e.actor })], ['From', e => e.from],

@@ -1,15 +1,17 @@
 // events.js - finds events, draws the chart of a symbol, and downloads what was found.
-import { LENGTHS, candles, gapsOf, warningsOf } from '../candles.js'
-import { bad, button, link, make, mono, note, show, table, url, why } from '../elements.js'
-import { bytes, iso, moment, zone, zoned } from '../format.js'
+import { LENGTHS, candles, warningsOf } from '../candles.js'
+import { bad, button, link, loading, make, mono, note, show, table, url, why } from '../elements.js'
+import { bytes, count, moment, sentence, zone, zoned } from '../format.js'
 import { follow, past, perSecond } from '../metrics.js'
-import { zoomOf } from '../plot.js'
+import { lacksOf } from '../periods.js'
 import { Refusal, ask, parse, reason } from '../requests.js'
-import { ZONE } from '../view.js'
+import { RANGE } from '../view.js'
 
 const ROWS = 50
 const BUSY_PER_S = 5000
 const STALE_S = 15
+const PAUSE_MS = 1500
+const ASIDE_TIMEOUT_S = 10 // of the queries that the table does not need
 
 /** Is the node far behind its cluster? An unknown lag is NaN, and counts as stale. */
 const isStale = () => !((past.at(-1)?.sum('cluster_lag_seconds') ?? 0) < STALE_S)
@@ -49,7 +51,7 @@ function downloads(filter, signal) {
       const answer = await ask(url('/events', { ...filter, format }), signal), blob = await answer.blob(), href = URL.createObjectURL(blob)
       make('a', { href, download: `${filter.symbol ?? 'events'}.${format}` }).click()
       setTimeout(() => URL.revokeObjectURL(href), 60000)
-      show(said, 'Saved ' + bytes(blob.size), gapsOf(answer.headers.get('Sluice-Gaps')), ...warningsOf(answer.headers.get('Sluice-Warnings')?.split(', ')))
+      show(said, 'Saved ' + bytes(blob.size), ...lacksOf({ gaps: Number(answer.headers.get('Sluice-Gaps')) }, filter), ...warningsOf(answer.headers.get('Sluice-Warnings')?.split(', ')))
     } catch (error) {
       show(said, bad(error instanceof Refusal ? reason(error) : 'The download broke off, so nothing was saved.'))
     }
@@ -61,8 +63,8 @@ function downloads(filter, signal) {
 function search(view) {
   const form = view.form([
     { name: 'symbol', label: 'Symbol', hint: 'AAPL' }, { name: 'type', label: 'Type', choices: ['all', 'trade', 'quote', 'orderbook', 'bar'] },
-    { name: 'source', label: 'Source' }, { name: 'from', label: 'From', hint: '1h ago' }, { name: 'to', label: 'To', hint: '16:00' },
-    ZONE, { name: 'length', label: 'Bars', choices: ['auto', ...Object.keys(LENGTHS)] },
+    { name: 'source', label: 'Source' }, ...RANGE,
+    { name: 'length', label: 'Bars', choices: ['auto', ...Object.keys(LENGTHS)] },
     { name: 'conditions', label: 'Sale conditions', choices: ['default', 'none', 'cta', 'utp'] },
     { name: 'where', label: 'Pattern', hint: '{"price": [{"numeric": [">", 100]}]}', kind: 'long' }, { name: 'paused', label: 'Pause', kind: 'check' },
     { name: 'as-sent', label: 'As sent', kind: 'check' }, { name: 'allow-stale', label: 'Allow stale data', kind: 'check' }])
@@ -73,39 +75,88 @@ function search(view) {
   })
 }
 
+/** What an empty result was searched for. @param {Query} filter */
+function nothing({ symbol, type, source, from, to, where }) {
+  const names = [symbol && `the symbol "${symbol}"`, type && `the type ${type}`, source && `the source "${source}"`, where && `the pattern ${where}`].filter(Boolean)
+  const times = [from && ` from ${from}`, to && ` before ${to}`].filter(Boolean).join(' and')
+  return `There is no event${names.length > 0 ? ' with ' + new Intl.ListFormat('en').format(names.map(String)) : ''}${times && zoned(times)}.`
+}
+
+/**
+ * Links to the symbols or sources of the range that differ from the wanted one only in case or blanks.
+ * @param {import('../view.js').View} view @param {Query} filter
+ */
+async function similar(view, filter) {
+  /** @param {unknown} name */
+  const plain = name => String(name).replace(/\s/g, '').toLowerCase()
+  const links = []
+  for (const key of ['symbol', 'source'].filter(name => filter[name])) {
+    const { counts } = await view.json('/events', { ...view.range, 'allow-stale': filter['allow-stale'], 'group-by': key, timeout: ASIDE_TIMEOUT_S })
+    for (const { [key]: name } of counts)
+      if (name && name !== filter[key] && plain(name) === plain(filter[key])) links.push(link(`the ${key} "${name}"`, 'events', { ...view.query, [key]: name }))
+  }
+  return links.flatMap(offer => [' Did you mean ', offer, '?'])
+}
+
+/**
+ * Keeps the number of events current. Counting may read much more than a page does, so the table neither waits for it nor fails with it.
+ * @param {import('../view.js').View} view @param {Element} total @param {Query} filter @param {() => boolean} isSampled
+ */
+function watchTotal(view, total, filter, isSampled) {
+  let isCounted = false
+  total.append('Counting …')
+  view.watch(total, async () => {
+    if (isCounted && view.query.paused) return
+    if (isSampled()) return []
+    try {
+      const [{ events: n }] = (await view.json('/events', { ...filter, count: 'true', timeout: ASIDE_TIMEOUT_S })).counts
+      isCounted = true
+      return [make('b', {}, count(n, 'event') + '.'), ...(n === 0 ? await similar(view, filter) : [])]
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error
+      return [`The events are not counted. ${sentence(reason(error))}`]
+    }
+  }, PAUSE_MS, 20)
+}
+
+/** The second metrics say whether the node is busy. @param {AbortSignal} signal */
+const knowsLoad = signal => new Promise(resolve => { follow(signal, () => past.length > 1 && resolve(0)); setTimeout(resolve, 3000) })
+
 /** @param {import('../view.js').View} view */
-export function events(view) {
-  const { query } = view, zoom = zoomOf(query.zoom)
+export async function events(view) {
+  const { query } = view
   /** @type {Query} */
   const filter = Object.fromEntries(['symbol', 'type', 'source', 'from', 'to', 'where', 'allow-stale'].filter(key => query[key]).map(key => [key, query[key]]))
-  if (zoom) [filter.from, filter.to] = zoom.map(iso)
   const isAll = Object.keys(filter).length === 0 && !query.after
   filter['time-zone'] = zone
   search(view)
   if (filter.symbol) candles(view, { ...filter }, () => Boolean(query.paused))
   if (query['as-sent']) filter['as-sent'] = 'true' // bars always apply cancels
-  const said = make('div', { id: 'found' }), body = make('div', { id: 'events' })
-  view.card('').append(make('div', { class: 'tools' }, said, downloads(filter, view.signal)), body)
+  const said = make('div', { id: 'found' }), total = make('p', { id: 'total' }), body = make('div', { id: 'events' })
+  view.card('').append(make('div', { class: 'tools' }, make('div', { class: 'tools' }, total, said), downloads(filter, view.signal)), body)
+  const isSampled = () => isAll && (perSecond('log_events') ?? 0) > BUSY_PER_S
   let isLoaded = false
+  // This wait costs the node nothing, so it is no part of a turn, whose duration would lengthen the pause after it.
+  said.append(loading())
+  if (isAll) await knowsLoad(view.signal)
   view.watch(said, async () => {
     // A row must not move away while somebody is about to choose it.
     if (isLoaded && (query.paused || body.matches(':focus-within, :has(a:hover)'))) return
-    // The second metrics say whether the node is busy.
-    if (isAll && past.length < 2) await new Promise(resolve => { follow(view.signal, () => past.length > 1 && resolve(0)); setTimeout(resolve, 3000) })
-    const sampled = isAll && (perSecond('log_events') ?? 0) > BUSY_PER_S ? await sample(view) : []
-    /** @type {{ events: LogEvent[], gaps?: number, next?: string, nextEpoch?: number, warning?: string, warnings?: string[] }} */
+    const sampled = isSampled() ? await sample(view) : []
+    /** @type {{ events: LogEvent[], next?: string, nextEpoch?: number, warning?: string } & Remarks} */
     const found = sampled.length > 0 ? { events: sampled } : await view.json('/events', { ...filter, limit: ROWS, order: 'newest', after: query.after })
+    if (!isLoaded) watchTotal(view, total, filter, isSampled)
     isLoaded = true
-    show(body, table(found.events, isAll ? 'The log has no events yet.' : 'There is no such event.', [
+    show(body, table(found.events, isAll ? 'The log has no events yet.' : nothing(filter), [
       [zoned('Time'), e => moment(e.timestamp), 'whole'], ['Type', e => e.type], ['Symbol', e => e.symbol && link(e.symbol, 'events', { ...query, symbol: e.symbol, after: '' })],
       ['Price', price, 'number'], ['Size', size, 'number'], ['Source', e => e.source], ['Id', e => mono(e.id)], ['Risk', e => e.risk, 'number'],
       ['Why', e => why(e.ingestionId), 'number']]),
     make('div', { class: 'buttons' }, query.after && link('Newest', 'events', { ...query, after: '' }), found.next && link('Older', 'events', { ...query, after: found.nextEpoch ? `${found.next}@${found.nextEpoch}` : found.next })))
     return [note(found.events.length > 0 && (sampled.length > 0 ? 'These are a sample of the newest.' : 'The newest come first.'),
-      found.events.length > 0 && !filter.symbol && ' Choose a symbol for a chart.', gapsOf(found.gaps),
+      found.events.length > 0 && !filter.symbol && ' Choose a symbol for a chart.', ...lacksOf(found, filter),
       isStale() && bad(' This node is behind its cluster, so newer events may be missing. Open the console of another node.'),
       isRegionSilent() && bad(' The other region is unreachable. If it has taken over, only its nodes have the newer events.'),
-      ...warningsOf(found.warnings),
+      ...warningsOf(found.warnings, found.withdrawn),
       found.warning === 'failover' && bad(' A forced failover may have replaced events of the pages before this one. Choose Newest to begin again.'))]
-  }, 2000, 20)
+  }, PAUSE_MS, 20)
 }

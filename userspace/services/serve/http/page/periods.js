@@ -1,0 +1,54 @@
+// periods.js - where the record is incomplete: gaps and withdrawals, as sentences and as marks on an axis of time.
+import { bad, link, make, shape, url } from './elements.js'
+import { between, count, moment, seconds, unix } from './format.js'
+
+/** The kind is a class of the style sheet, and the query finds the period in the view of gaps. */
+/** @typedef {{ kind: string, label: string, from: number, to: number, text: string, query: Query }} Period */
+
+const LABEL_ROOM = 9 // in hundredths of the axis
+
+/** @param {Gap} g */
+export const stateOf = g => (g.permanent ? 'permanent' : g.state === 'recovered' ? 'filled' : g.state)
+
+/** @param {Gap} g */
+export const amountOf = g => (g.unit === 'ms' ? seconds(g.batches / 1000) : g.unit ? count(g.batches, 'number') : count(g.batches, 'batch', 'batches'))
+
+/** The range that has the events at both ends of a period. @param {{ from: string, to: string }} period */
+export const around = ({ from, to }) => between(unix(from), Math.floor(unix(to)) + 1)
+
+/** @param {Gap} g @returns {Period} */
+export const ofGap = g => ({
+  kind: stateOf(g), label: 'gap', from: unix(g.from), to: unix(g.to), query: { producer: g.producer, ...around(g) },
+  text: `Gap of ${g.producer}, ${stateOf(g)}: ${amountOf(g)} from ${moment(g.from)} to ${moment(g.to)}`
+})
+
+/** @param {Withdrawal} w @returns {Period} */
+export const ofWithdrawal = w => ({
+  kind: 'withdrawn', label: 'withdrawn', from: unix(w.from), to: unix(w.to), query: { source: w.source, ...around(w) },
+  text: `Withdrawn and not replaced: ${count(w.events, 'event')} from ${moment(w.from)} to ${moment(w.to)}`
+})
+
+/** What an answer lacks, with a link to it. @param {{ gaps?: number, withdrawn?: number }} answer @param {Query} filter of its query */
+export function lacksOf({ gaps, withdrawn }, { symbol, source, from, to, 'time-zone': zone }) {
+  /** @param {string} text */
+  const listed = text => link(text, 'gaps', { symbol, source, from, to, 'time-zone': zone })
+  return [gaps ? bad(make('span', {}, ' Events may be missing: this time has ', listed(count(gaps, 'gap')), '.')) : '',
+    withdrawn ? bad(make('span', {}, ' It lacks ', listed(count(withdrawn, 'withdrawn event')), '.')) : '']
+}
+
+/** Where a period lies in a range, in hundredths. @param {{ from: number, to: number }} period @param {number[]} range */
+export function place({ from, to }, [first, last]) {
+  const [left, right] = [from, to].map(time => 100 * Math.min(1, Math.max(0, (time - first) / (last - first))))
+  return { left, box: { x: left + '%', width: right - left + '%', height: '100%' } }
+}
+
+/** A link for each period of the range. It has its label if no other period is in the way. @param {Period[]} periods @param {number[]} range */
+export function marks(periods, range) {
+  const shown = periods.filter(p => p.to >= range[0] && p.from < range[1]).toSorted((a, b) => a.from - b.from)
+  return shown.map((period, i) => {
+    const { left, box } = place(period, range), next = shown[i + 1] ? place(shown[i + 1], range).left : 100
+    return shape('a', { class: 'mark ' + period.kind, href: url('#/gaps', period.query) }, shape('title', {}, period.text),
+      shape('rect', { ...box, class: 'band' }), shape('rect', { ...box, class: 'tab', height: 8 }),
+      next - left > LABEL_ROOM && shape('text', { x: box.x, y: 21, dx: 4 }, period.label))
+  })
+}
