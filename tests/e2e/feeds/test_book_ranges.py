@@ -154,6 +154,30 @@ def test_dormant_pair(node: Node) -> None:
         assert x.subscriptions["books"] == 2
 
 
+def test_stop_of_a_lagging_collector(node: Node) -> None:
+    """it leaves no doubt, although its provisional snapshot is stored after the final one and the last change"""
+    def has_folded_snapshot() -> bool:
+        return any({"provisional_snapshot", "previous_timestamp"} <= set(e.attributes)
+                   for e in stored(node, "lagging", "orderbook"))
+
+    with Exchange("kraken") as x, collector(node, x, "lagging", "books"):
+        x.step_ms, leading, delayed = 10, set(x.subscribers["books"]), []
+        with collector(node, x, "lagging", "books", hold_ms=1) as says:
+            lagging, = x.subscribers["books"] - leading
+            x.subscribers["books"].remove(lagging)
+            for level in (("99.5", "1.000"), ("99.5", "2.000")):
+                x.change(level=level)
+                delayed.append(x._book_message([level], [], x.number - 3))
+            book_agrees(node, x, "lagging")
+            x.send_to(lagging, delayed[0])
+            wait_until(has_folded_snapshot, "the provisional snapshot with the first change")
+            x.send_to(lagging, delayed[1])
+            x.subscribers["books"].add(lagging)
+            has_read(x, says)
+        assert "interrupted" in stored(node, "lagging", "orderbook")[-1].attributes
+        book_agrees(node, x, "lagging")
+
+
 def test_late_provisional_snapshot(node: Node, capsys: pytest.CaptureFixture[str]) -> None:
     """it is no loss if another collector has stored the final snapshot before it"""
     def spooled(word: bytes) -> int:

@@ -20,7 +20,7 @@ from typing import Any
 import pytest
 
 from exchange_rig import ANSWERS, CHANNELS, LONG_SILENCE_MS, REFUSALS, STALE_QUIET_MS, SYMBOLS, Exchange, Levels, iso
-from sluice_node import BIN, WAIT_S, WORK, Node, ev, wait_until
+from sluice_node import BIN, WAIT_S, WORK, Failed, Node, ev, wait_until
 
 READY = pathlib.Path(__file__).parents[3] / "userspace/programs/collect/exchanges"
 TOPICS = {"binance": "btcusdt@trade btcusdt@bookTicker btcusdt@depth@100ms", "coinbase": "matches ticker level2_batch",
@@ -93,7 +93,16 @@ def exact(levels: list[Levels]) -> Any:
 
 
 def book_agrees(node: Node, x: Exchange, source: str) -> None:
-    wait_until(lambda: book(node, x, source) == exact(x.levels()), f"the book of {source} is the exchange's")
+    def agrees() -> bool:
+        nonlocal got
+        got = book(node, x, source)
+        return bool(got == exact(x.levels()))
+
+    got: Any = None
+    try:
+        wait_until(agrees, f"the book of {source} is the exchange's")
+    except Failed as e:
+        raise Failed(f"{e}\nlast got: {got}\nexpected: {exact(x.levels())}") from None
 
 
 def changes(node: Node, source: str) -> list[Any]:

@@ -294,8 +294,10 @@ static int on_change(void *arg, const struct event_out *event)
     if (!r->is_provisional && book_event_is_provisional(&book)) {
         r->work = 0; /* no state is remembered for the time in which it counts */
         book_facts_note(&r->state.facts, event);
-        if (event->time_ns > r->snapshot_ns)
-            book_facts_check_link(&r->state.facts, book_event_previous_ns(&book));
+        /* The final snapshot replaces those of its stamp, even if the log has them later. */
+        if (event->time_ns <= r->snapshot_ns)
+            return 0;
+        book_facts_check_link(&r->state.facts, book_event_previous_ns(&book));
         if (book.is_snapshot && event->index >= r->yielded.index)
             r->yielded = (struct yielded_snapshot){ event->index, event->time_ns,
                                                     .names_last_change =
