@@ -8,8 +8,8 @@
  *   0              4096            half of the file
  *   | header       | state, zeros  | the same again |
  *
- * Beside packs or stubs it has version 2, which is the same as 1. Earlier releases refuse it, and
- * so make no backup that lacks the archived records.
+ * Beside packs or stubs it has version 2, which is the same as 1. It marks a log whose
+ * records are not all in segments.
  *
  * In an encrypted backup, the state is an encrypted file (base/crypto/encrypted_file.h).
  *

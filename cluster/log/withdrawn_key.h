@@ -10,7 +10,7 @@
 
 #define WITHDRAWN_KEY "withdrawn."
 #define WITHDRAWN_MAX 1024u /* in force at one time */
-/* The limit of releases 0.5 and 0.6, which holds until the upgrade is finished. */
+/* Withdrawals beyond this number are stored in another form (store/withdrawn.h). */
 #define WITHDRAWN_OLD_MAX 256u
 
 static inline bool withdrawn_is_key(const char *key)

@@ -67,8 +67,8 @@ bool change_moves(const struct member *was, const struct member *new)
 }
 
 /* The voters stay the same, so one entry can move any number of members. A node that is replaced at
- * its own address has no host, and its id for a port, until it is removed: if two members had one
- * address, earlier releases would refuse a failover. */
+ * its own address has no host, and its id for a port, until it is removed, so that no two members
+ * have one address. */
 int change_move(struct cluster *c, const struct change_request *r)
 {
     const uint16_t replaced = r->kind == CHANGE_REPLACE ? r->node : 0;

@@ -10,7 +10,7 @@
  * Errors:  -EAGAIN: the member has the segment, but no index of it yet. -ENOENT: it has neither, or
  *          no such pack.
  *          -EBUSY: it reads for others, so ask again. -ESTALE: it has replaced the file.
- *          -EOPNOTSUPP: it runs an older release. Others as cluster_ask_node().
+ *          -EOPNOTSUPP: it does not know the request. Others as cluster_ask_node().
  */
 #ifndef SLUICE_CLUSTER_FILE_LOAN_H
 #define SLUICE_CLUSTER_FILE_LOAN_H

@@ -608,7 +608,7 @@ struct peer_heard *yield_next_voter(struct cluster *c, uint64_t now_ms, bool who
 bool yield_may_transfer(const struct cluster *c);
 /* Tells the log when the disk gets full, and when it has room again. */
 void yield_report(struct cluster *c);
-/* The room that a node reports to its leader. Earlier releases only tell 0 from the others. */
+/* The room that a node reports to its leader. */
 enum yield_capacity {
     CAPACITY_FULL = 0,    /* none for events */
     CAPACITY_CRAMPED = 1, /* for events in this segment, but none for another segment */

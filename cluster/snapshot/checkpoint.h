@@ -10,10 +10,6 @@
 
 #include "cluster/cluster.h"
 
-/* Releases before named positions read 384 KiB at most. A checkpoint is larger only if the log has
- * such positions or rules, and then those releases cannot read the log either. The same holds
- * for the 4 MiB of releases before gaps, the 5 MiB of those before streams, and the 6 MiB of those
- * before GAPS_WIDEN. */
 #define CHECKPOINT_BYTES_MAX (14u * 1024u * 1024u)
 
 /* buf has CHECKPOINT_BYTES_MAX. Returns 0 or -EMSGSIZE. */

@@ -49,7 +49,7 @@
 #define PEER_APPEND_BUF(n) (PEER_HEADER_BYTES + PEER_APPEND_BYTES + (n)*PEER_ENTRY_BYTES)
 
 /* In `features` of an APPEND_ENTRIES_RESULT: the sender's disk is slow or hangs. The engine uses
- * only the lowest bit, so releases up to 0.6 ignore this one. */
+ * only the lowest bit. */
 #define PEER_RESULT_DISK_SLOW 0x8000u
 
 /* An entry to be sent: from a struct log_write, or as log_reader_get() returned it (the CRC is then

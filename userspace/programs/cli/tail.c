@@ -110,8 +110,7 @@ static int first_index(const struct tail_options *o, uint64_t *ret)
     return rc;
 }
 
-/* If there is one name of a kind, it goes into the field that all releases know. Nodes of release
- * 0.1 know no lists. */
+/* If there is one name of a kind, it goes into the field for a single name. */
 static int take_names(const sluice_v1_QueryRequest *q, sluice_v1_TailRequest *r)
 {
     bool empty = false;

@@ -2,8 +2,8 @@
  * settings_spelling.h - turns a value as an operator has written it into the one that is stored,
  * and tells which nodes can read the change.
  *
- * The log has one spelling for each value, because a node of an earlier release skips a change that
- * it cannot read. For the same reason, settings_check() and settings_apply() take no other.
+ * The log has one spelling for each value, because all nodes must read a change alike.
+ * settings_check() and settings_apply() take no other.
  *
  * Thread:  any; nothing is allocated.
  */

@@ -226,7 +226,7 @@ static int path_add(struct compiler *c, const struct yaml_node *prefix, const st
     if (p->step < p->end && first->name != NULL && p->base <= BASE_ROOT)
         p->bit = json_name_bit(first->name, first->number);
     m->reads_whole_row |= p->step == p->end && p->base <= BASE_ROOT;
-    /* Earlier releases do not take a[0] or a.b for a column. */
+    /* Only an extended mapping takes a[0] or a.b for a column. */
     m->is_extended |= m->input == MAPPING_CSV && p->step < p->end && c->within == NULL &&
                       !c->in_level && (p->end - p->step > 1 || first->name == NULL);
     if (p->base < BASE_FILE)

@@ -10,8 +10,8 @@
  *
  *   | XXH3 of the rest | "SLGRANT1" | C | H | C times: id, stamp | H ids that the files have |
  *
- * The first CLIENT_KINDS of the H ids are counts: (kind + 1) << 28 | clients << 4. Release 0.5
- * writes none. It reads them as bans that have ended without having begun, which changes nothing.
+ * The first CLIENT_KINDS of the H ids are counts: (kind + 1) << 28 | clients << 4. A file of
+ * release 0.5 has none.
  *
  * Thread:  any; the caller guards what it shares.
  * Memory:  a set is allocated, and free() frees it.

@@ -3,9 +3,8 @@
  * (docs/design/gap-tables.md#gaps-after-an-outage), and gaps that a withdrawn load had closed.
  *
  * Such a gap is reported in a GAPS_RECEIVED, as a range with RANGE_REOPEN. The range's `first` is
- * the number above the gap, and its `last` the number below. Release 0.7 ignores a range that runs
- * backwards, and so does not take the gap's numbers for received. With RANGE_STREAM, the gap is
- * of a collector's stream. Release 0.8 would look for a producer of that name.
+ * the number above the gap, and its `last` the number below. With RANGE_STREAM, the gap is of a
+ * collector's stream. Release 0.8 would look for a producer of that name.
  *
  * Thread:  one at a time.
  */

@@ -191,7 +191,7 @@ bool streams_is_spare(const struct cluster_gaps *g, const sluice_v1_ProducerRun 
 }
 
 /* Returns the place of the spare stream that was heard longest ago, or g->runs. A narrow table
- * takes the first spare stream, as release 0.5 does. The markers of all sources stay. */
+ * takes the first spare stream. The markers of all sources stay. */
 static uint32_t find_spare(const struct cluster_gaps *g, uint64_t now_ns)
 {
     uint32_t found = g->runs;

@@ -374,7 +374,7 @@ int cluster_add(const struct cluster_options *o)
     if (o->common.words.args > 1) {
         m->kind = sluice_v1_MembershipRequest_Kind_ADD_ALL;
         m->all_count = (pb_size_t)o->common.words.args;
-    } else { /* earlier releases know this one only */
+    } else {
         m->kind = sluice_v1_MembershipRequest_Kind_ADD;
         m->node = m->all[0].node;
         snprintf(m->address, sizeof m->address, "%.264s", m->all[0].address);

@@ -48,7 +48,6 @@ static void head(struct columns *t, const char *title, const char *align, const 
     columns_init(t, align, sep, names);
 }
 
-/* An older daemon does not report this. */
 static const char *frames_text(const sluice_v1_XdpInterface *i)
 {
     if (i->frames[0] != '\0')

@@ -96,7 +96,7 @@ static void copy_settings(void *arg)
     c->letters = rules_oldest_letter(store_rules(c->store));
 }
 
-/* Members that do not answer, and those of earlier releases, have disks of unknown size. */
+/* Members that do not answer have disks of unknown size. */
 bool retention_ask_disks(struct pipeline *p, struct plan_facts *f)
 {
     sluice_v1_Member *member = calloc(CLUSTER_MEMBERS_MAX, sizeof *member);

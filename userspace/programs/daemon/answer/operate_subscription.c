@@ -369,9 +369,8 @@ int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSe
     return e;
 }
 
-/* Makes the change that the holder's node would write if the program had ended, so all releases
- * apply it alike. It changes nothing if another program has taken the share meanwhile. It repeats
- * the position, because releases before 0.6 list an operator's entry as a seek to there. */
+/* Makes the change that the holder's node would write if the program had ended. It changes
+ * nothing if another program has taken the share meanwhile. */
 static sluice_v1_PositionChange release_of(const sluice_v1_NamedPosition *at)
 {
     sluice_v1_PositionChange c = { .kind = sluice_v1_PositionChange_Kind_RELEASE,

@@ -262,7 +262,7 @@ static void find_present(struct look *l)
     add_late(l, "", l->node.applied_index, why);
 }
 
-/* A leader that is away, or of an earlier release, keeps its intervals. Each look asks again. */
+/* A leader that is away keeps its intervals. Each look asks again. */
 static void hurry_leader(struct look *l)
 {
     const sluice_v1_HurryRequest *h = &l->for_leader;

@@ -194,7 +194,7 @@ static int ask_page(struct cluster *cluster, struct job *j, uint16_t node, struc
            job_now_ns(j) < until_ns && job_sleep_until(j, job_now_ns(j) + POLL_NS)) {
     }
     job_progress(j);
-    if (e == -EOPNOTSUPP || e == -ENODATA) /* the first comes from an earlier release */
+    if (e == -EOPNOTSUPP || e == -ENODATA)
         return -ENODATA;
     return e < 0 || job_stops(j) ? -EAGAIN : 0;
 }

@@ -98,14 +98,13 @@ static enum follow_code start(struct follower *f, const struct record_source *lo
         return follower_start_since(f, log, UINT64_MAX, ret_fault);
     if (request->from_slot == 0)
         return follower_start_at(f, log, request->from_index, ret_fault);
-    if (after.epoch == 0) /* the clients of earlier releases send none */
+    if (after.epoch == 0) /* the client does not know it */
         position_guess_epoch(log, &after);
     f->name.epoch = request->log_epoch;
     return follower_start_after(f, log, &after, ret_fault);
 }
 
-/* A warning is a QueryEnd. The clients of earlier releases can show only errors, so their tail ends
- * with the warning. */
+/* A warning is a QueryEnd. Without takes_warning, the tail ends with it as an error. */
 static void warn_of_doubt(struct admin_connection *c, const struct record_source *log,
                           bool takes_warning)
 {
@@ -136,8 +135,7 @@ _Static_assert(sizeof((sluice_v1_TailRequest *)0)->symbols / (EVENT_SYMBOL_BYTES
                    sizeof((sluice_v1_TailRequest *)0)->sources / 65 < QUERY_NAMES_MAX,
                "a query takes all");
 
-/* Requests of earlier releases have their only name in another field, which now has the first
- * one. */
+/* A request has the first name of each kind in a field of its own. */
 static int take_name(struct query_name *to, unsigned *n, const char *name)
 {
     if (name[0] == '\0')

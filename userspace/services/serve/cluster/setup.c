@@ -63,7 +63,7 @@ static void judge_trust(const sluice_v1_ClusterStatusResponse *s, const sluice_v
 static const char *environment_of(const sluice_v1_NodeStatus *n) { return n->shared.environment; }
 static const char *archive_of(const sluice_v1_NodeStatus *n) { return n->shared.archive_url; }
 
-/* Compares n's value with the one that most members have. Earlier releases do not tell theirs. */
+/* Compares n's value with the one that most members have. */
 static void judge_key(const sluice_v1_ClusterStatusResponse *s, const sluice_v1_NodeStatus *n,
                       const char *key, const char *(*value)(const sluice_v1_NodeStatus *),
                       const struct problem_sink *to)

@@ -8,7 +8,7 @@
 
 _Static_assert(pb_arraysize(sluice_v1_Homes, kinds) == HOME_KINDS, "node.options");
 
-/* Gives no place for a member that is silent, has an earlier release, or has not checked yet. */
+/* Gives no place for a member that is silent, or has not checked yet. */
 static sluice_v1_Home home_of(const sluice_v1_ClusterMember *m, enum home_kind kind)
 {
     if (!m->has_status || !m->status.has_homes || m->status.homes.kinds_count <= kind)
