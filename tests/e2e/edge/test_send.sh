@@ -157,7 +157,8 @@ ingest_more='  tcp: { tls: true }'
 configure "tls: { ca: $work/certs/ca.crt, cert: $work/certs/node-1.crt, key: $work/certs/node-1.key }
 peer: { listen: \"127.0.0.1:$peer_port\" }"
 sed -i "s|^admin:|admin:\n  listen: \"127.0.0.1:$admin_port\"|" "$work/sluiced.yaml"
-start_node
+launch_node
+until_true "the node answers" answers # it has no cluster, so its status exits with 1
 # sends_to PORT WORDS CERTIFICATE...: `sluice send` ends, and says this.
 sends_to() {
   # shellcheck disable=SC2046 # several words
@@ -183,7 +184,8 @@ stop_node
 rm -rf "$data"
 ingest_more=
 configure "peer: { listen: \"127.0.0.1:$peer_port\" }"
-start_node
+launch_node
+until_true "the node answers" answers
 sends_to "$peer_port" 'this is the port of the nodes among themselves \(peer.listen\)' ''
 # This node waits for a cluster: it takes connections, and does not answer on them.
 exits 3 sluice send --generate 1 --address "$to" --connect-timeout 1

@@ -223,7 +223,7 @@ def test_the_runbook_changes_the_ca(m):
         wait_until(lambda i=i: serves("prod/clients/operator") and serves(f"./before-{i}"), "both clients are served")
         wait_until(lambda: m.attempt("sluice cluster status").returncode == 0, "a cluster without a problem")
     for host in HOSTS:  # this client trusts both CAs, and has a certificate of the old one
-        wait_until(lambda host=host: m.attempt(f"sluice status --profile ./before-1 --node {host}").returncode != 0,
+        wait_until(lambda host=host: m.attempt(f"sluice status --profile ./before-1 --node {host}").returncode > 1,
                    "the old CA is refused")
     m.run(redeploy)
     assert trusted() == {(m.desk / "prod/secrets/ca.crt").read_text()} != old == {(m.desk / "old-ca.crt").read_text()}

@@ -15,17 +15,18 @@ HOME = Path(WORK, "laptop")
 PROD = HOME / ".config/sluice/prod"
 
 
-def sluice(line: str, code: int = 0, wrap: tuple = (), cwd: Path = HOME, **env: str) -> str:
+def sluice(line: str, code: int | None = 0, wrap: tuple = (), cwd: Path = HOME, **env: str) -> str:
     """Returns stdout, or stderr of a failure."""
     plain = {k: v for k, v in os.environ.items() if not k.startswith(("SLUICE_", "XDG_"))}
     done = subprocess.run([*wrap, os.path.join(BIN, "sluice"), *line.split()], capture_output=True, text=True, cwd=cwd,
                           env={**plain, "HOME": str(HOME), **env}, timeout=120, check=False)
-    assert done.returncode == code, (line, done.stdout, done.stderr)
+    assert code in (None, done.returncode), (line, done.stdout, done.stderr)
     return done.stderr if code else done.stdout
 
 
 def reached(options: str = "", **more) -> int:
-    return json.loads(sluice("status --json " + options, **more))["node"]
+    """The node answers also while the other region is down, which makes its status exit with 1."""
+    return json.loads(sluice("status --json " + options, None, **more))["node"]
 
 
 def write_profile(path: Path, files: dict, nodes: list) -> None:
