@@ -61,7 +61,6 @@ add_set() {
       add python3-yaml                                         # sluice deploy
       add nodejs                                               # sluice-runner
       add python3-boto3 awscli                                 # signatures and PutEvents
-      add libpcap-dev                                          # release 0.4, which tests of upgrades build
       ;;
     lint)
       add_set build
