@@ -27,7 +27,6 @@
 static struct test_node {
     struct config config;
     struct auth *auth; /* NULL: it is down */
-    unsigned release;  /* 4, 5 or 6: decides what its status has */
     uint64_t epoch;
 } node[NODES];
 static unsigned members;
@@ -65,10 +64,7 @@ static void step(struct auth *a)
         member[n] = (sluice_v1_Member){ .voter = n < VOTERS };
         reply[n].has_status = node[n].auth != NULL;
         reply[n].status.epoch = node[n].epoch;
-        if (node[n].release >= 5)
-            removals_tell(node[n].auth, &reply[n].status.access);
-        if (node[n].release == 5)
-            reply[n].status.access.grants = 0;
+        removals_tell(node[n].auth, &reply[n].status.access);
     }
     assert_int_equal(removals_apply(a), 0);
     assert_int_equal(removals_count_votes(a, member, reply, members), 0);
@@ -161,7 +157,7 @@ static int make(void **state)
         char dir[] = "/tmp/sluice-removals-XXXXXX";
 
         assert_non_null(mkdtemp(dir));
-        *n = (struct test_node){ .release = 6, .config.peer.listen.port = 1 };
+        *n = (struct test_node){ .config.peer.listen.port = 1 };
         strcpy(n->config.data.dir, dir);
         snprintf(n->config.ingest.tcp.tokens_file, CONFIG_PATH_BYTES, "%s/tokens", dir);
         snprintf(n->config.auth.identities_file, CONFIG_PATH_BYTES, "%s/ids", dir);
@@ -227,13 +223,10 @@ static void removing_half_of_the_clients_spreads_from_one_node(void **state)
 static void undoing_a_removal_needs_no_other_edit(void **state)
 {
     begin(VOTERS, "ab");
-    for (unsigned release = 4; release <= 6; release++) {
-        node[1].release = node[2].release = release;
-        edit(0, "a");
-        EXPECT(1, "a");
-        edit(0, "ab");
-        EXPECT(0, "ab");
-    }
+    edit(0, "a");
+    EXPECT(1, "a");
+    edit(0, "ab");
+    EXPECT(0, "ab");
 }
 
 static void the_only_token_is_rotated_and_rolled_back_by_two_voters(void **state)
@@ -317,7 +310,6 @@ static void an_accident_during_the_upgrade_is_held(void **state)
     begin(VOTERS, "ab");
     for (unsigned n = 0; n < 2; n++) {
         stop(n);
-        node[2].release = 5;
         assert_int_equal(grants_load(node[n].config.data.dir, &changes, &saved), 0);
         saved->has_counts = false;
         assert_int_equal(grants_save(node[n].config.data.dir, &changes, saved), 0);

@@ -259,13 +259,10 @@ static bool most_voters_agree(const sluice_v1_AccessStatus *own, const sluice_v1
             continue;
         /* A region that has missed a failover still takes its own nodes for the voters. */
         const bool is_heard = reply[i].has_status && reply[i].status.epoch == epoch;
-        /* Release 0.5 tells only a digest that also covers sources and rates. */
-        const bool is_same =
-            its->grants != 0 ? its->grants == own->grants : its->identities == own->identities;
 
-        if (is_heard && its->grants == 0 && its->identities == 0)
-            continue; /* without files, or before release 0.5, a voter could never agree */
-        if (is_heard && is_same)
+        if (is_heard && its->grants == 0)
+            continue; /* without files, a voter could never agree */
+        if (is_heard && its->grants == own->grants)
             agreeing++;
         else
             others++;
