@@ -22,9 +22,9 @@ typedef int (*gaps_ask_fn)(const void *arg, const sluice_v1_GapsRequest *request
                            sluice_v1_GapsResponse *ret);
 
 /* Asks page by page, and makes {"totals", "gaps" or "runs", "more"} of at most `limit` items after
- * the first `skip`. With a query, only the items count that may have its events, and "from" and "to" repeat the range. With
- * with_accepted, the accepted gaps follow the open ones. Returns 0, -ENOMEM or what ask() returned.
- */
+ * the first `skip`. With a query, only the items count that may have its events, and "from" and
+ * "to" repeat the range. With with_accepted, the accepted gaps follow the open ones. Returns 0,
+ * -ENOMEM or what ask() returned. */
 int gaps_json(gaps_ask_fn ask, const void *arg, const sluice_v1_GapsRequest *request,
               const sluice_v1_QueryRequest *query, bool with_accepted, uint64_t skip,
               uint64_t limit, json_t **ret);
