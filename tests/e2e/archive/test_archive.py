@@ -281,6 +281,18 @@ def test_store_that_fails(s3):
         expect(state(node).first_local_index <= hot and state(node).unsafe_events == 200, "the events stay")
 
 
+def test_foreign_keys(s3):
+    """an object whose key XML cannot hold does not stop a list"""
+    s3.page = 1
+    for folder in "packs", "catalog":
+        for name in "\1", "\x1b 100%+\u00fc":
+            s3.add("a b+c/%s/%s" % (folder, name), b"foreign", {})
+    with Node("foreign", **settings(s3)) as node:
+        freed(node, send(node, "one"))
+        well(node)
+        expect_events(node, "one")
+
+
 @pytest.mark.full
 def test_stub_during_a_cut(s3):
     """a stub that waits for the store while a failover cuts its records never answers for the new ones"""

@@ -269,17 +269,20 @@ class S3Server(http.server.ThreadingHTTPServer):
             raise Refusal(501, "NotImplemented")
         rows = [(k, v) for k, versions in sorted(self.objects.items()) if k.startswith(query["prefix"])
                 for v in (versions[::-1] if every else versions[-1:]) if every or v.data is not None]
-        after = query.get("continuation-token") or query.get("key-marker") or (
+        after = bytes.fromhex(query.get("continuation-token", "")).decode() or query.get("key-marker") or (
             query.get("start-after", "") if self.knows_start_after else "")
         at = [i for i, (k, v) in enumerate(rows) if (k, v.id) == (after, query.get("version-id-marker"))]
         rows = rows[at[0] + 1:] if at else [(k, v) for k, v in rows if k > after]
         text = tag("IsTruncated", str(len(rows) > self.page).lower())
+        encode = escape
+        if query.get("encoding-type") == "url":
+            text, encode = text + tag("EncodingType", "url"), lambda key: urllib.parse.quote_plus(key, "/")
         if len(rows) > self.page:
             k, v = rows[self.page - 1]
-            text += (tag("NextKeyMarker", escape(k)) + tag("NextVersionIdMarker", v.id) if every
-                     else tag("NextContinuationToken", escape(k)))
+            text += (tag("NextKeyMarker", encode(k)) + tag("NextVersionIdMarker", v.id) if every
+                     else tag("NextContinuationToken", k.encode().hex()))
         for k, v in rows[:self.page]:
             text += tag("Contents" if not every else "DeleteMarker" if v.data is None else "Version",
-                        tag("Key", escape(k)), tag("VersionId", v.id) if every else "", tag("Size", len(v.data or "")),
+                        tag("Key", encode(k)), tag("VersionId", v.id) if every else "", tag("Size", len(v.data or "")),
                         tag("StorageClass", "GLACIER" if v.thaw else "STANDARD"))
         return '<?xml version="1.0"?>\n' + tag("ListVersionsResult" if every else "ListBucketResult", text)

@@ -393,6 +393,7 @@ static int s3_list(struct bucket *b, struct bucket_call *c, const struct bucket_
             .arg = &l
         };
 
+        s3_add_parameter(&r, "encoding-type", "url"); /* XML has no control characters */
         s3_add_parameter(&r, versions ? "versions" : "list-type", versions ? "" : "2");
         s3_add_parameter(&r, "prefix", prefix);
         if (l.page.token[0] != '\0')

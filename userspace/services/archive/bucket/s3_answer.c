@@ -12,6 +12,7 @@
 
 #include "base/output/buffer.h"
 #include "base/text.h"
+#include "net/http/http_query.h"
 
 struct element {
     struct element *parent, *first, *last, *next; /* first and last are children */
@@ -148,6 +149,25 @@ static bool child_text(const struct element *parent, const char *name, char *ret
     return bytes < room && first_child(e) == NULL;
 }
 
+static bool child_is(const struct element *parent, const char *name, const char *wanted)
+{
+    char text[256];
+
+    return child_text(parent, name, text, sizeof text) && strcmp(text, wanted) == 0;
+}
+
+/* The text of a child that is a key. A store may ignore the request to encode keys. */
+static bool child_key(const struct element *parent, const char *name, bool is_encoded, char *ret,
+                      size_t room)
+{
+    char text[3 * S3_KEY_BYTES];
+
+    if (!is_encoded)
+        return child_text(parent, name, ret, room);
+    return child_text(parent, name, text, sizeof text) &&
+           http_unescape((struct http_text){ text, strlen(text) }, true, ret, room) >= 0;
+}
+
 static void make_printable(char *text)
 {
     for (; *text != '\0'; text++)
@@ -188,8 +208,8 @@ static int object_read(const struct element *e, const char *prefix, const char *
     char key[S3_KEY_BYTES], version[BUCKET_VERSION_BYTES], size[24];
     const char *name = key + strlen(prefix);
 
-    if (!child_text(e, "Key", key, sizeof key) || strncmp(key, prefix, strlen(prefix)) != 0 ||
-        strncmp(name, folder, strlen(folder)) != 0 ||
+    if (!child_key(e, "Key", page->is_encoded, key, sizeof key) ||
+        strncmp(key, prefix, strlen(prefix)) != 0 || strncmp(name, folder, strlen(folder)) != 0 ||
         strcmp(key, page->last_key) < (int)is_named(e, "Contents") ||
         !child_text(e, "VersionId", version, sizeof version) ||
         s3_version_read(version, o.version) < 0 ||
@@ -211,10 +231,11 @@ static int page_read(const struct element *root, const char *prefix, const char 
     char truncated[8], token[sizeof page->token], version[sizeof page->version];
     int e = 0;
 
+    page->is_encoded = child_is(root, "EncodingType", "url");
     if (strlen(prefix) >= S3_KEY_BYTES ||
         !child_text(root, "IsTruncated", truncated, sizeof truncated) ||
-        !child_text(root, versions ? "NextKeyMarker" : "NextContinuationToken", token,
-                    sizeof token) ||
+        !child_key(root, versions ? "NextKeyMarker" : "NextContinuationToken",
+                   versions && page->is_encoded, token, sizeof token) ||
         !child_text(root, "NextVersionIdMarker", version, sizeof version))
         return -EBADMSG;
     page->is_truncated = strcmp(truncated, "false") != 0;
@@ -243,13 +264,6 @@ int s3_page_read(const char *text, size_t bytes, const char *prefix, const char 
 
     tree_free(root);
     return e;
-}
-
-static bool child_is(const struct element *parent, const char *name, const char *wanted)
-{
-    char text[256];
-
-    return child_text(parent, name, text, sizeof text) && strcmp(text, wanted) == 0;
 }
 
 int s3_rules_copy(const char *text, size_t bytes, const char *id, FILE *to)

@@ -23,7 +23,7 @@ int s3_error_read(const char *text, size_t bytes, struct s3_error *ret);
 
 /* Where a list goes on. It begins zeroed. */
 struct s3_page {
-    bool is_truncated;
+    bool is_truncated, is_encoded;
     char token[2 * S3_KEY_BYTES];       /* the continuation token, or the key marker */
     char version[BUCKET_VERSION_BYTES]; /* the version marker */
     char last_key[S3_KEY_BYTES];
