@@ -483,6 +483,27 @@ def test_a_zip_member_with_a_damaged_header_is_not_left_out(method, streamed):
             expect("is damaged (zip: " in send(write("sizeless", damaged), code=4)[1])
 
 
+@pytest.mark.parametrize("method", [zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED])
+def test_a_zip_member_may_end_with_long_sizes_that_its_header_does_not_announce(method):
+    """Java and Go write a member of 4 GiB or more in this way."""
+    data = zipped({name: HEADER + rows(name, 9000) for name in "AB"}, method, streamed=True, zip64=True)
+    data, headers = re.subn(b"(?s)(PK\3\4.{14}).{8}(\1\0\x14\0[AB])\1\0",  # the zip64 field gets an unknown id
+                            lambda m: m[1] + bytes(8) + m[2] + b"??", data)
+    expect_equal(headers, 2, "headers")
+    expect_equal(send(write("wide", data), "--source", "wide%d" % method)[0]["sent"], 18000, "events")
+    for field in 4, 16:  # the CRC and the size
+        damaged = bytearray(data)
+        damaged[data.rindex(b"PK\7\x08") + field] ^= 1
+        expect(re.search("is damaged|is truncated", failure(write("wide", bytes(damaged)))))
+
+
+def test_a_dry_run_ends_at_the_damage_of_a_zip_archive():
+    data = zipped({"a": HEADER + rows("DRY", 3)}, zipfile.ZIP_STORED)
+    for damaged in data[:-1], data.replace(b"11.25", b"91.25"):
+        said = run(write("dry", damaged), "--dry-run", code=4)[1]
+        expect_equal(said.count("fetch it again"), 1, said)
+
+
 def test_a_zip_member_keeps_its_name_and_an_unknown_method_is_named():
     data = zipped({"Z\u00fcrich.csv": HEADER + rows("NAME", 2)})
     expect("named/Z\u00fcrich.csv: CSV" in send(write("named", data), "--source", "named")[1])

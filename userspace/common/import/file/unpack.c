@@ -26,6 +26,7 @@
 #define PAUSE_MS  200     /* a pipe that is silent for so long has paused */
 
 #define ZIP_HEADER     0x04034b50u
+#define ZIP_DESCRIPTOR 0x08074b50u
 #define ZIP_DIRECTORY  0x02014b50u
 #define ZIP_END_64     0x06064b50u
 #define ZIP_LOCATOR_64 0x07064b50u
@@ -190,8 +191,8 @@ static int raw_demand(struct unpack *u, size_t bytes)
 
 static int damaged(struct unpack *u, const char *why)
 {
-    return fail(u, "is damaged (%s: %s), so what was read of it may be wrong; fetch it again",
-                unpack_kind_name(u->kind), why);
+    return fail(u, "is damaged (%s: %.*s), so what was read of it may be wrong; fetch it again",
+                unpack_kind_name(u->kind), (int)strcspn(why, "\n"), why);
 }
 
 /* --- steps: each returns the bytes that it made, perhaps none, or an error -------------------- */
@@ -296,6 +297,16 @@ static int zip_failure(struct unpack *u, int rc)
     return damaged(u, why);
 }
 
+/* Java and Go end a member of 4 GiB or more with 8-byte sizes that its header does not announce.
+ * libarchive 3.6 stops before them, warns of a wrong size, and does not compare the CRC. */
+static bool zip_is_confirmed(const struct unpack *u, uint64_t member_bytes)
+{
+    const uint8_t *h = u->raw + u->raw_at;
+
+    return raw_left(u) >= 24 && little(h, 4) == ZIP_DESCRIPTOR && little(h + 4, 4) == u->zip.crc &&
+           little(h + 16, 8) == member_bytes;
+}
+
 static ssize_t zip_step(struct unpack *u, void *to, size_t bytes)
 {
     if (u->zip.block_bytes == 0) {
@@ -303,13 +314,13 @@ static ssize_t zip_step(struct unpack *u, void *to, size_t bytes)
         const int rc =
             lib.archive_read_data_block(u->zip.reader, &u->zip.block, &u->zip.block_bytes, &offset);
 
-        /* libarchive 3.6 misreads the sizes that Java and Go write after such a member. */
-        if (rc == ARCHIVE_WARN && (uint64_t)offset + u->zip.block_bytes >= UINT32_MAX)
-            return fail(u, "has 4 GiB or more, and libarchive cannot confirm that it is whole; "
-                           "unpack it with unzip, and send its files");
-        if (rc != ARCHIVE_OK && rc != ARCHIVE_EOF)
+        if (rc != ARCHIVE_OK && rc != ARCHIVE_EOF && rc != ARCHIVE_WARN)
             return zip_failure(u, rc);
         zip_follow(u);
+        if (u->zip.block_bytes > 0)
+            u->zip.crc = crc32_z(offset > 0 ? u->zip.crc : 0, u->zip.block, u->zip.block_bytes);
+        if (rc == ARCHIVE_WARN && !zip_is_confirmed(u, (uint64_t)offset + u->zip.block_bytes))
+            return zip_failure(u, rc);
         u->zip.members += u->zip.block_bytes > 0 && offset == 0;
         u->ended = rc == ARCHIVE_EOF;
         return 0;
@@ -364,6 +375,13 @@ static int zip_directory_skip(struct unpack *u)
     uint64_t listed = 0; /* members with contents */
     int rc;
 
+    if (raw_demand(u, 22) < 0)
+        return -EILSEQ;
+    /* libarchive may have left up to 8 bytes of the sizes that zip_is_confirmed() reads. */
+    const uint8_t *first = memmem(u->raw + u->raw_at, 8 + 4, "PK\1\2", 4);
+
+    if (first != NULL)
+        u->raw_at = (size_t)(first - u->raw);
     for (uint64_t mark = 0; mark != ZIP_END;) {
         if (raw_demand(u, 22) < 0) /* the end record, which follows all others */
             return -EILSEQ;

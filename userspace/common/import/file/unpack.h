@@ -63,6 +63,7 @@ struct unpack {
         uint64_t members;      /* with contents, that the reader has found */
         const void *block;     /* the reader's contents that are not passed on yet */
         size_t block_bytes;
+        uLong crc; /* of the member so far */
     } zip;
 };
 

@@ -236,6 +236,8 @@ int send_dry_run(struct send_events *e)
             if (is_first)
                 mapping_print(e);
             is_first = false;
+            if (!is_good && strcmp(e->error, e->unpack.error) == 0 && e->error[0] != '\0')
+                break; /* the file's error is final, and is said once */
         }
         if (rc < 0)
             is_good = send_error(false, "%s: %s", e->name, e->error);

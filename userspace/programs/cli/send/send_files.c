@@ -216,6 +216,8 @@ int send_member_next(struct send_events *e)
         member_close(e);
         rc = unpack_next(u);
         snprintf(e->name, sizeof e->name, "%s%s%s", e->path, u->member[0] ? "/" : "", u->member);
+        if (rc < 0)
+            e->kind[0] = '\0'; /* it describes the member that was closed */
         if (rc <= 0)
             return rc < 0 ? refuse(e, "%s", u->error) : 0;
         rc = is_document(u->member) ? 0 : member_open(e);
