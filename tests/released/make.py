@@ -67,6 +67,7 @@ import subprocess
 import sys
 import tarfile
 import time
+from collections.abc import Callable
 from typing import Any
 
 sys.dont_write_bytecode = True
@@ -1006,7 +1007,8 @@ def secret_regions(target: str) -> None:
     two_regions(target, True, True)
 
 
-def record(done: list[tuple[str, bool, int, Any, str]], target: str, name: str) -> None:
+def record(run: Callable[[list[str]], list[tuple[str, bool, int, Any, str]]], target: str, name: str) -> None:
+    done = run(released_commands.lines_of(os.path.join(target, name + ".txt")))
     wrong = ["%s ended with %d: %s" % (line, code, words) for line, right, code, _, words in done if not right]
     expect(not wrong, "\n".join(wrong))
     rows = [" %s: %s" % (json.dumps(line), json.dumps(form, sort_keys=True))
@@ -1017,19 +1019,19 @@ def record(done: list[tuple[str, bool, int, Any, str]], target: str, name: str) 
 
 def commands(target: str) -> None:
     node = released_commands.with_readers(released_commands.scripted_node("commands", target))
-    record(released_commands.run(node, os.path.join(target, "commands.txt")), target, "commands")
+    record(lambda lines: released_commands.run(node, lines), target, "commands")
     node.stop()
 
 
 def cluster_commands(target: str) -> None:
     nodes = released_commands.scripted_cluster("cluster")
-    record(released_commands.run(nodes[1], os.path.join(target, "cluster.txt"), nodes), target, "cluster")
+    record(lambda lines: released_commands.run(nodes[1], lines, nodes), target, "cluster")
     nodes.stop()
 
 
 def requests(target: str) -> None:
     node = released_commands.with_readers(released_commands.scripted_node("requests", target))
-    record(released_requests.run(node, os.path.join(target, "requests.txt")), target, "requests")
+    record(lambda lines: released_requests.run(node, lines), target, "requests")
     node.stop()
 
 

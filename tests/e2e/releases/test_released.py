@@ -891,19 +891,45 @@ def test_python_program(commit):
     done = subprocess.run([sys.executable, "-B", os.path.join(RELEASED, commit, "program.py"),
                            "127.0.0.1:%d" % node.port, "program"], capture_output=True, text=True, timeout=120,
                           env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "userspace", "python")}, check=False)
-    expect_equal(done.stdout, "0 1 2\n1\n2 [(0, '0-0-0', False), (1, '0-0-0', False)]\n[1, 2, 3] True\n", done.stderr)
+    expect_equal(done.stdout, pathlib.Path(RELEASED, commit, "program.out").read_text(encoding="utf-8"), done.stderr)
+
+
+# The changelog's upgrade steps that apply to a script: the text in its lines, and what replaces it.
+STEPS = {
+    "commands": {
+        "AAA": "AA~", "AAB": "AB~",  # generated symbols
+        "--symbol AAPL --bars": "--symbol AAPL --source script --source other --bars",  # two feeds of one venue
+    },
+    "cluster": {},
+    "requests": {
+        "200 POST /ingest?durability=quorum": "422 POST /ingest?durability=quorum",  # one of its events is refused
+        "&session=extended": "&session=extended&type=trade",  # the log also has stored bars
+        "/events?barrier": "/events?as-sent=true&barrier",  # these show cancels and corrections
+        "/events?shape": "/events?as-sent=true&shape",
+        "&with-quote": "&as-sent=true&with-quote",
+    },
+}
+# By those steps, a script no longer reads these members after a load that has succeeded.
+UNREAD = {"[].%s is gone" % name for name in ("earlier", "earlier_complete", "replace", "replace_complete")}
 
 
 def follows(commit, name, run):
-    """Runs NAME.txt, and finds in the answers all that NAME.json has."""
+    """Runs NAME.txt after the upgrade steps, and finds in the answers all that NAME.json has."""
     with open(os.path.join(RELEASED, commit, name + ".json"), encoding="utf-8") as f:
-        known = json.load(f)
+        forms = json.load(f)
+    script = upgraded = released_commands.lines_of(os.path.join(RELEASED, commit, name + ".txt"))
+    for old, new in STEPS[name].items():
+        expect(any(old in line for line in script), "no line has", old)
+        upgraded = [line.replace(old, new) for line in upgraded]
+    known = {new: forms[old] for old, new in zip(script, upgraded) if old in forms}
+    expect_equal(len(known), len(forms), "recorded answers that have a line")
     wrong = []
-    for line, right, code, form, words in run(os.path.join(RELEASED, commit, name + ".txt")):
+    for line, right, code, form, words in run(upgraded):
         if not right:
             wrong.append("%s: ended with %d: %s" % (line, code, words))
         elif line in known:
-            wrong += ["%s: %s" % (line, miss) for miss in released_commands.lacks(known[line], form)]
+            wrong += ["%s: %s" % (line, miss) for miss in released_commands.lacks(known[line], form)
+                      if not (line.startswith("0 send") and miss in UNREAD)]
     expect(not wrong, "\n".join(wrong))
 
 
@@ -912,14 +938,14 @@ def test_script(commit):
     """a script finds every command, option, exit code and member of JSON output that it knows"""
     node = released_commands.scripted_node("script-" + commit, os.path.join(RELEASED, commit))
     released_commands.with_readers(node)
-    follows(commit, "commands", lambda script: released_commands.run(node, script))
+    follows(commit, "commands", lambda lines: released_commands.run(node, lines))
 
 
 @released("cluster.txt")
 def test_cluster_script(commit):
     """so does a script that makes a cluster, changes its members and its active region, and fails over"""
     cluster = released_commands.scripted_cluster("cluster-" + commit)
-    follows(commit, "cluster", lambda script: released_commands.run(cluster[1], script, cluster))
+    follows(commit, "cluster", lambda lines: released_commands.run(cluster[1], lines, cluster))
 
 
 @released("requests.txt")
@@ -927,7 +953,7 @@ def test_requests(commit):
     """HTTP clients find every route, parameter, status, member, column and metric that they know"""
     node = released_commands.scripted_node("requests-" + commit, os.path.join(RELEASED, commit))
     released_commands.with_readers(node)
-    follows(commit, "requests", lambda script: released_requests.run(node, script))
+    follows(commit, "requests", lambda lines: released_requests.run(node, lines))
 
 
 @released("sluiced.yaml")

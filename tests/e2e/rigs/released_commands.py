@@ -144,10 +144,10 @@ def values_in(text):
     return [json.loads(text)] if text.strip() else []
 
 
-def run(node, script, cluster=None):
+def run(node, lines, cluster=None):
     """Returns a list of (line, is the exit code right, exit code, shape of the output or None, words on stderr)."""
     done, words, members = [], words_of(node, cluster), contextlib.ExitStack()
-    for line in lines_of(script):
+    for line in lines:
         wanted, rest = line.removeprefix("until ").split(" ", 1)
         if wanted in ("kill", "start"):
             for number in rest.split():

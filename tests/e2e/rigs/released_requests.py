@@ -13,7 +13,7 @@ import re
 import time
 
 from kept_node import joined
-from released_commands import columns, lines_of, shape
+from released_commands import columns, shape
 from sluice_node import WAIT_S, trade, wait_until
 
 HEADERS = ("Access-Control-Allow-Origin", "Access-Control-Allow-Methods", "Access-Control-Allow-Headers", "Allow")
@@ -51,19 +51,15 @@ def ask(node, *request):
         return answer, answer.read().decode(errors="replace")
 
 
-def run(node, script):
+def run(node, lines):
     """Returns what released_commands.run() does, with statuses for exit codes."""
     done, now, place, members = [], str(time.time_ns()), "", contextlib.ExitStack()
-    for line in lines_of(script):
+    for line in lines:
         if line.startswith("join "):
             members.enter_context(joined(node, line.removeprefix("join ")))
             continue
         first, *headers = line.removeprefix("until ").replace("@now", now).replace("@id", place).split(" | ")
         wanted, method, target = first.split()
-        if first == "200 POST /ingest?durability=quorum" and '"id": "old"' in line:
-            wanted = "422"  # since release 0.9, for a request of which only some events are stored
-        if "&session=extended" in target:  # since release 0.9, a stored bar across the session's end is refused
-            target += "&type=trade"
         body = headers.pop().encode() if method == "POST" else None
         if body == b"@event":
             body = trade("web", b"protobuf")

@@ -2,6 +2,7 @@
 import asyncio
 import sys
 import time
+from decimal import Decimal
 
 import sluice
 
@@ -32,3 +33,33 @@ with sluice.Client(sys.argv[1]) as client:
         batch.commit()
         break
     member.close()
+
+client = sluice.Client(sys.argv[1], timeout=15, retry=60, progress=False)
+source, now = sys.argv[2] + "-table", time.time_ns()
+rows = [{"id": "a", "ts": now, "price": 187.5, "qty": 100, "desk": "x"},
+        {"id": "b", "ts": now, "price": Decimal("187.51"), "qty": 5, "desk": "y"},
+        {"id": "c", "ts": now, "price": float("nan"), "qty": 5, "desk": "z"}]
+for events in rows, iter(rows):
+    result = client.send(events, source=source, symbol="AAPL", type="trade", rename={"ts": "time", "qty": "size"},
+                         other_columns="keep", durability="quorum", check=False)
+    print(result.accepted, result.duplicates, result.refused, [(r.row, r.reason) for r in result.refusals])
+try:
+    client.send({"source": source, "id": "a", "time": now, "symbol": "AAPL", "price": 1, "size": 1})
+except sluice.RefusedError as error:
+    print(isinstance(error, sluice.Error), error.result.refusals[0].reason)
+for event in client.subscribe(name="program", where={"source": [source]}, start="first", end="now"):
+    print(event.symbol, event.price, event.size, event.time_ns == now, event.attributes)
+
+source = sys.argv[2] + "-resumed"
+where, once = {"source": [source]}, dict(row(1), source=source)
+client.send(once)
+first = client.subscribe(where=where, start="first", end="now")
+print([int(event.price or 0) for event in first], first.epoch)
+client.send(dict(once, price=2), generation=2)
+rest = client.subscribe(where=where, after=first.position, after_epoch=first.epoch, end="now")
+print([int(event.price or 0) for event in rest], rest.epoch)
+
+print(asyncio.run(client.send_async([row(3)], source=source)).accepted)
+for batch in client.subscribe("batches", where, start="first", end="now").batches(size=2, wait=60):
+    print([int(event.price or 0) for event in batch if event.raw])
+    batch.commit()
