@@ -20,6 +20,11 @@ const problem = text => sees('#health a', text)
 const field = name => page.getByLabel(name, { exact: true })
 const press = name => page.getByRole('button', { name, exact: true }).click()
 
+async function signIn(token) {
+  await page.getByLabel('This node asks for a token').fill(token)
+  await page.keyboard.press('Enter')
+}
+
 async function open(view, query = {}) {
   await page.mouse.move(0, 0) // a list stands still while the pointer rests on one of its links
   await page.evaluate(hash => new Promise(resolve => {
@@ -50,7 +55,8 @@ async function main(tests, takePage) {
   const browser = await chromium.launch({ executablePath: process.env.CHROMIUM || '/usr/bin/chromium' })
   const errors = []
   try {
-    page = await (await browser.newContext({ permissions: ['clipboard-read', 'clipboard-write'] })).newPage()
+    // Chromium does not know the CA that a test makes.
+    page = await (await browser.newContext({ ignoreHTTPSErrors: true, permissions: ['clipboard-read', 'clipboard-write'] })).newPage()
     takePage(page)
     page.setDefaultTimeout(WAIT_MS)
     page.on('request', request => { if (request.method() !== 'GET') errors.push(request.method() + ' ' + request.url()) })
@@ -72,4 +78,4 @@ async function main(tests, takePage) {
 
 const run = (tests, takePage) => main(tests, takePage).then(() => 0, error => { console.error(error); return 1 }).then(process.exit)
 
-module.exports = { field, fits, open, press, problem, row, run, sees, texts, trade }
+module.exports = { field, fits, open, press, problem, row, run, sees, signIn, texts, trade }

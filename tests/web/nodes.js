@@ -4,6 +4,7 @@
 const assert = require('node:assert')
 const { execFile, spawn } = require('node:child_process')
 const fs = require('node:fs')
+const https = require('node:https')
 const net = require('node:net')
 const os = require('node:os')
 const path = require('node:path')
@@ -46,7 +47,7 @@ class Node {
     node.port = await freePort()
     node.peer = `127.0.0.1:${await freePort()}`
     fs.mkdirSync(node.home)
-    const { ingest, ...keys } = more(node)
+    const { ingest, ...keys } = await more(node)
     fs.writeFileSync(path.join(node.home, 'node.yaml'), JSON.stringify({
       data: { dir: path.join(node.home, 'data') },
       environment: 'test',
@@ -57,6 +58,7 @@ class Node {
       ...(number > 0 ? { node: { id: number, region: number > 3 ? 2 : 1 }, peer: { listen: node.peer } } : {}),
       ...keys
     }))
+    if (keys.http?.tls) Object.assign(node, { url: node.url.replace('http', 'https'), ca: fs.readFileSync(keys.tls.ca) })
     all.push(node)
     await node.start()
     return node
@@ -69,7 +71,9 @@ class Node {
     fs.closeSync(out)
     await until('the node answers', async () => {
       assert(this.process.exitCode === null, 'sluiced has ended: ' + fs.readFileSync(log, 'utf8'))
-      return (await fetch(this.url + (this.number > 0 ? '/health/live' : '/health/ready')).catch(() => ({}))).ok
+      const probe = this.url + (this.number > 0 ? '/health/live' : '/health/ready')
+      if (!this.ca) return (await fetch(probe).catch(() => ({}))).ok
+      return new Promise(resolve => https.get(probe, { ca: this.ca }, answer => resolve(answer.resume().statusCode === 200)).on('error', () => resolve(false)))
     })
   }
 
@@ -79,16 +83,19 @@ class Node {
     await ended
   }
 
+  get env() {
+    return { ...process.env, SLUICE_SOCKET: path.join(this.home, 'data', 'admin.sock') }
+  }
+
   launch(...words) {
-    const child = spawn(path.join(bin, 'sluice'), words, { stdio: 'ignore' })
+    const child = spawn(path.join(bin, 'sluice'), words, { env: this.env, stdio: 'ignore' })
     all.push({ process: child })
     return child
   }
 
   // Returns the exit code and the output of `sluice`.
   attempt(...words) {
-    const env = { ...process.env, SLUICE_SOCKET: path.join(this.home, 'data', 'admin.sock') }
-    return new Promise(resolve => execFile(path.join(bin, 'sluice'), words, { env, cwd: this.home },
+    return new Promise(resolve => execFile(path.join(bin, 'sluice'), words, { env: this.env, cwd: this.home },
       (error, out, err) => resolve({ code: error ? error.code : 0, text: out + err })))
   }
 
@@ -103,7 +110,7 @@ class Node {
 
   async post(events) {
     await until('the node takes events', async () => (await fetch(this.url + '/ingest', {
-      method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(events)
+      method: 'POST', headers: { 'Content-Type': 'application/json' }, body: typeof events === 'string' ? events : JSON.stringify(events)
     })).status !== 503)
   }
 }

@@ -5,21 +5,24 @@ type Query = Record<string, string | number | null | undefined>
 type Decimal = number | string // a text if a number would round it
 type Level = { price: Decimal, size: Decimal }
 
+interface JSON { rawJSON(text: string): object }
+
 interface LogEvent {
   type: string, source: string, id: string, timestamp: string, ingestionId: string, symbol?: string, risk?: number
-  price?: Decimal, size?: Decimal, cancels?: string, bids?: Level[], asks?: Level[]
+  price?: Decimal, size?: Decimal, cancels?: string, corrects?: string, bids?: Level[], asks?: Level[]
   bidPrice?: Decimal, askPrice?: Decimal, bidSize?: Decimal, askSize?: Decimal
   open?: Decimal, high?: Decimal, low?: Decimal, close?: Decimal, volume?: Decimal, lengthNs?: number, venue?: string
 }
 interface Bar { time: string, open?: Decimal | null, high?: Decimal | null, low?: Decimal | null, close?: Decimal | null, volume?: Decimal }
 interface Problem { severity: string, text: string, view: string, subject?: string, command?: string }
+interface Identity { name: string, role: string }
 interface Member {
   node: number, region: number, role: string, address: string, voter: boolean, silent?: string
   lastIndex: number, lagEntries?: number, lagSeconds: number, diskFreeBytes: number
   release: string, zone: string, certificateUntil: number, certificateEndsWith: string
 }
 interface Region { region: number, active: boolean, members: number, answer: number, lossEntries?: number, lossSeconds: number }
-interface Cluster { role: string, problems: string[], leader: number, members: Member[], regions: Region[] }
+interface Cluster { node: number, role: string, problems: string[], leader: number, members: Member[], regions: Region[] }
 interface Rule {
   name: string, enabled: boolean, state: string, target: string, delivered: number, failedAttempts: number, failed: number
   deadLetters: number, redriven: number, lagSeconds?: number, error?: string, errorTime?: string, resumesTime?: string

@@ -76,7 +76,7 @@ export function button(text, action) {
 const TONES = Object.entries({
   good: /^(ok|stored|succeeded|delivered|redriven|leader|receiving|connected|live)$/,
   bad: /^(critical|fail|breaker|not saving|alarm|dead letter|refused|silent|down|cut|disconnected|unheard|stuck)/,
-  warn: /^(warning|wait|running|paused|redriving|started|unread)/
+  warn: /^(warning|wait|running|paused|redriving|started|unread|behind)/
 })
 
 /** A state, in the colour of its meaning. @param {string} state */

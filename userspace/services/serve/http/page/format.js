@@ -6,7 +6,7 @@ const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignif
 /** @typedef {(n: number | null | undefined) => string} Format */
 
 /** @type {Format} */
-export const number = n => (n == null ? '–' : plain.format(n))
+export const number = n => (n == null ? '–' : plain.format(`${n}`))
 
 /** @type {Format} */
 export const short = n => (n == null ? '–' : compact.format(n))
@@ -83,6 +83,9 @@ export const moment = time => (time ? stamp(unix(time)).replace(clock(Date.now()
 
 /** The node's messages begin with a small letter. @param {string} text */
 export const sentence = text => text.replace(/^[a-z]+ /, word => word[0].toUpperCase() + word.slice(1))
+
+/** Cancels and corrections have the type of a trade, but are no further trades. @param {LogEvent} e */
+export const kindOf = e => (e.cancels ? 'cancel' : e.corrects ? `correction of ${e.corrects}` : e.type)
 
 /** One word for a shell. @param {string} text */
 export const quoted = text => (/^[\w.:/@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`)

@@ -2,12 +2,12 @@
 import { badge, command, link, make, show, url } from './elements.js'
 import { sentence, setZone, zone } from './format.js'
 import { record } from './metrics.js'
-import { Refusal, ask, reason, repeat } from './requests.js'
+import { Refusal, ask, isForbidden, isSilence, reason, repeat } from './requests.js'
 import { View } from './view.js'
 import { alarms } from './views/alarms.js'
 import { archive } from './views/archive.js'
 import { audit } from './views/audit.js'
-import { cluster } from './views/cluster.js'
+import { cluster, consoles, remember } from './views/cluster.js'
 import { deadLetters } from './views/dead_letters.js'
 import { events } from './views/events.js'
 import { execution } from './views/execution.js'
@@ -33,7 +33,7 @@ const VIEWS = [
   { name: 'execution', title: 'Execution', open: execution, below: 'rules' },
   { name: 'deadletters', title: 'Dead letters', open: deadLetters, subject: 'rule' },
   { name: 'alarms', title: 'Alarms', open: alarms },
-  { name: 'subscriptions', title: 'Subscriptions', open: subscriptions },
+  { name: 'subscriptions', title: 'Subscriptions', open: subscriptions, subject: 'name' },
   { name: 'archive', title: 'Archive', open: archive, group: 'Records' },
   { name: 'audit', title: 'Audit trail', open: audit },
   { name: 'settings', title: 'Settings', open: settings }
@@ -51,7 +51,7 @@ let current = VIEWS[0]
 /** @type {Record<string, string | undefined>} */
 let query = {}
 let leaving = new AbortController()
-let session = new AbortController()
+let session = new AbortController() // it ends when the node refuses the user
 /** @type {string | undefined} */
 let clusterZone
 
@@ -88,7 +88,41 @@ async function checkHealth(signal) {
   show($('health'), worst ? make('a', { class: 'pill ' + worst.severity, href: cause(worst) }, worst.text) : make('span', { class: 'pill' }, 'No problems'),
     others.length > 0 && link(`${others.length + leftOut} more`, 'overview'))
   $('main').classList.remove('stale')
+  show($('down'))
   showProblems()
+}
+
+/** The figures on the page are old now. @param {unknown} error */
+function showFailure(error) {
+  show($('health'), make('span', { class: 'pill critical' }, reason(error)))
+  $('main').classList.add('stale')
+  if (!isSilence(error)) return
+  const others = consoles(location.hash)
+  $('node').querySelector('.role')?.replaceChildren(badge('down'))
+  show($('down'), make('div', { class: 'problem critical' },
+    make('p', {}, badge('down'), ' This node is down or unreachable, so its figures are old. ', link('Start it again', 'cluster'),
+      others.length > 0 && ', or open another console:', ...others.flatMap((other, i) => [i > 0 ? ', ' : ' ', other]), '.')))
+}
+
+/** @param {AbortSignal} signal */
+async function checkUser(signal) {
+  /** @type {Identity} */
+  const { name, role } = await (await ask('/whoami', signal)).json()
+  const action = sessionStorage.getItem('token') ? 'Sign out' : role !== 'admin' && 'Sign in'
+  show($('user'), (name || action) && make('span', {}, make('b', {}, name || 'anonymous'), ', ' + role), action && make('button', { type: 'button' }, action))
+}
+
+/** Nothing is requested until there is a new token. @param {Refusal} refusal */
+function askForToken({ status, message }) {
+  const isFirstVisit = status === 401 && !sessionStorage.getItem('token')
+  show($('rejected'), !isFirstVisit && make('span', { class: 'error' }, sentence(message) + '.'))
+  sessionStorage.removeItem('token')
+  session.abort()
+  leaving.abort()
+  $('view').replaceChildren()
+  document.body.classList.add('anonymous')
+  $('login').hidden = false
+  $('token').focus()
 }
 
 /** @param {AbortSignal} signal */
@@ -99,7 +133,7 @@ async function checkNode(signal) {
   /** @param {string} name @param {string} unset */
   const also = (name, unset) => (name && name !== unset ? ` (${name})` : '')
   show($('node'), info.environment && make('span', { class: 'badge' }, info.environment),
-    ` node ${info.node}${also(info.node_name, 'node1')}, region ${info.region}${also(info.region_name, 'local')}, ${role}`)
+    ` node ${info.node}${also(info.node_name, 'node1')}, region ${info.region}${also(info.region_name, 'local')}, `, make('span', { class: 'role' }, role))
 }
 
 /** Takes the zone of the address, or else the last such zone of this tab, the cluster's, or UTC. */
@@ -119,6 +153,7 @@ async function checkZone(signal) {
 }
 
 function openView() {
+  if (session.signal.aborted) return
   const [, name, search] = /^#?\/?([^?]*)\??(.*)$/.exec(location.hash) ?? []
   const last = current, focused = $('view').contains(document.activeElement) ? document.activeElement : null
   current = named(name) ?? VIEWS[0]
@@ -128,8 +163,7 @@ function openView() {
   document.title = current.title + ' – Sluice'
   show($('title'), current.title)
   showProblems()
-  // A reader who has left the audit trail needs no other token.
-  if (!$('main').classList.contains('stale')) $('login').hidden = true
+  $('login').hidden = true
   $('view').replaceChildren()
   chooseZone()
   if (name && !named(name)) $('view').append(make('p', { class: 'error card' }, `There is no view "${name}". This is the overview.`))
@@ -148,24 +182,35 @@ function start() {
   session.abort()
   const { signal } = session = new AbortController()
   const soon = () => AbortSignal.any([signal, AbortSignal.timeout(10000)])
-  repeat(signal, () => checkNode(soon()), () => { /* the header says it */ }, 1000)
+  const ignore = () => { /* the header says it */ }
+  document.body.classList.remove('anonymous')
+  show($('rejected'))
+  repeat(signal, () => checkUser(soon()), error => { if (error instanceof Refusal && isForbidden(error)) askForToken(error) }, 5000)
+  repeat(signal, () => checkNode(soon()), ignore, 1000)
   repeat(signal, () => checkZone(soon()), () => { /* the views name the zone that they use */ }, 30000)
-  repeat(signal, () => checkHealth(soon()), error => {
-    show($('health'), make('span', { class: 'pill critical' }, reason(error)))
-    $('main').classList.add('stale')
-  }, 2000)
+  repeat(signal, () => checkHealth(soon()), showFailure, 2000)
+  repeat(signal, async () => remember(await (await ask('/cluster', soon())).json()), ignore, 10000)
   openView()
 }
 
 addEventListener('hashchange', openView)
-addEventListener('unauthorized', () => { $('login').hidden = false })
+addEventListener('unauthorized', event => askForToken(/** @type {CustomEvent} */ (event).detail))
+$('user').addEventListener('click', ({ target }) => {
+  if (!(target instanceof HTMLButtonElement)) return
+  if (sessionStorage.getItem('token')) {
+    sessionStorage.removeItem('token')
+    location.reload() // so that the page forgets all that it has read
+  } else {
+    $('login').hidden = false
+    $('token').focus()
+  }
+})
 $('skip').addEventListener('click', () => $('main').focus())
 $('login').addEventListener('submit', event => {
   const input = /** @type {HTMLInputElement} */ ($('token'))
   event.preventDefault()
   sessionStorage.setItem('token', input.value.replace(/[^!-~]/g, '')) // a header can have no other characters
   input.value = ''
-  $('login').hidden = true
   start()
 })
 // Only pages of localhost and HTTPS have a clipboard. Elsewhere, the text is selected for the keyboard.

@@ -54,3 +54,9 @@ export function perSecond(...names) {
   const [last, now] = past.slice(-2)
   return names.reduce((sum, name) => sum + Math.max(0, now.sum(name) - last.sum(name)), 0) / ((now.at - last.at) / 1000)
 }
+
+/** A stored event stays, so made-up ones are only for a node without TLS, tokens or a name that may mean production. */
+export function isForTrying() {
+  const info = past.at(-1)?.of('node_info')[0]?.labels
+  return info && /^(dev|test|demo)?$/.test(info.environment ?? '') && location.protocol === 'http:' && !sessionStorage.getItem('token')
+}

@@ -10,12 +10,15 @@ export class Refusal extends Error {
 }
 
 /** @param {unknown} error */
-export const needsToken = error => error instanceof Refusal && (error.status === 401 || error.status === 403)
+export const isForbidden = error => error instanceof Refusal && error.status === 403
+
+/** A proxy answers in the place of a silent node. @param {unknown} error */
+export const isSilence = error => !(error instanceof Refusal) || error.status === 502 || error.status === 504
 
 /** @param {unknown} error */
 export function reason(error) {
   if (!(error instanceof Refusal)) return 'The node does not answer. This page tries again.'
-  return (needsToken(error) ? 'You may not see this: ' : '') + error.message
+  return (isForbidden(error) ? 'Your role does not allow this: ' : '') + error.message
 }
 
 /** @param {string} path @param {AbortSignal} signal */
@@ -25,13 +28,27 @@ export async function ask(path, signal) {
   if (answer.ok) return answer
   const { error = 'the node answers ' + answer.status } = await answer.json().catch(() => ({}))
   const refusal = new Refusal(answer.status, error)
-  if (needsToken(refusal)) dispatchEvent(new Event('unauthorized'))
+  signal.throwIfAborted() // the refusal may be of an earlier token
+  if (refusal.status === 401) dispatchEvent(new CustomEvent('unauthorized', { detail: refusal }))
   throw refusal
 }
 
-/** A price or a size that a number would round stays a text. @param {string} text */
-export const parse = text => JSON.parse(text, (key, value, /** @type {{ source?: string }} */ { source = '' } = {}) =>
-  (typeof value === 'number' && /(price|size|^open|^high|^low|^close|^volume)$/i.test(key) && source && source !== String(value) ? source : value))
+/** A number that is rounded in calculations, but has all its digits as a text and in JSON. */
+class LongNumber extends Number {
+  /** @param {string} digits */
+  constructor(digits) {
+    super(digits)
+    this.toString = () => digits
+    this.toJSON = () => JSON.rawJSON(digits)
+  }
+}
+
+/** No number loses a digit. A price or a size even keeps its last zeros, as a text. @param {string} text */
+export const parse = text => JSON.parse(text, (key, value, /** @type {{ source?: string }} */ { source = '' } = {}) => {
+  if (typeof value !== 'number' || !source || source === String(value)) return value
+  if (/(price|size|^open|^high|^low|^close|^volume)$/i.test(key)) return source
+  return source.replace(/\D/g, '').length > 15 ? new LongNumber(source) : value
+})
 
 /**
  * Works again and again until `signal` ends it, but not in a hidden tab. A turn begins when the last one has ended, so a
@@ -55,7 +72,7 @@ export async function repeat(signal, work, failed, pauseMs, times = 0) {
       // A failed fetch is a TypeError or a DOMException. So is a mistake in this page, which must not go unseen.
       if (!(error instanceof Refusal || error instanceof DOMException || /fetch|network|load failed|stream/i.test(String(error)))) reportError(error)
       failed(error)
-      if (needsToken(error)) pause = 30000 // each refused token is a line of the audit trail
+      if (isForbidden(error)) pause = 30000 // each such refusal is a line of the audit trail
     }
     await new Promise(resolve => setTimeout(resolve, pause))
   }

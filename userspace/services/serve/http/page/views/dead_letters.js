@@ -1,6 +1,6 @@
 // dead_letters.js - the events that rules have given up, the oldest first.
 import { badge, commands, link, make, note, table, why } from '../elements.js'
-import { moment, quoted, zoned } from '../format.js'
+import { kindOf, moment, quoted, zoned } from '../format.js'
 
 /** @param {import('../view.js').View} view */
 export function deadLetters(view) {
@@ -12,7 +12,7 @@ export function deadLetters(view) {
     return [answer.note && note(answer.note), table(answer.deadLetters, 'There are no dead letters.', [
       [zoned('Given up'), x => link(moment(x.endedTime) || 'steps', 'execution', { id: x.ingestionId, rule: x.rule }), 'whole'],
       ['Rule', x => make('span', {}, link(x.rule, 'rules', { name: x.rule }), x.redriving && ' ', x.redriving && badge('redriving'))],
-      ['Event', x => x.event && `${x.event.type} ${x.event.symbol ?? ''}`], ['Attempts', x => x.attempts, 'number'],
+      ['Event', x => x.event && `${kindOf(x.event)} ${x.event.symbol ?? ''}`], ['Attempts', x => x.attempts, 'number'],
       ['Error', x => x.error, 'text'], ['Why', x => why(x.ingestionId), 'number']]),
     make('div', { class: 'buttons' }, cursor && link('Oldest', 'deadletters', { rule }), answer.next && link('Newer', 'deadletters', { rule, cursor: answer.next })),
     answer.deadLetters.length > 0 && commands([['Send them again, once the cause is mended', 'sluice deadletter redrive ' + which], ['Give them up for good', 'sluice deadletter drop ' + which]])]

@@ -1,7 +1,7 @@
 // events.js - finds events, draws the chart of a symbol, and downloads what was found.
 import { LENGTHS, candles, warningsOf } from '../candles.js'
 import { bad, button, link, loading, make, mono, note, show, table, url, why } from '../elements.js'
-import { bytes, count, moment, sentence, zone, zoned } from '../format.js'
+import { bytes, count, kindOf, moment, sentence, zone, zoned } from '../format.js'
 import { follow, past, perSecond } from '../metrics.js'
 import { lacksOf } from '../periods.js'
 import { Refusal, ask, parse, reason } from '../requests.js'
@@ -148,7 +148,7 @@ export async function events(view) {
     if (!isLoaded) watchTotal(view, total, filter, isSampled)
     isLoaded = true
     show(body, table(found.events, isAll ? 'The log has no events yet.' : nothing(filter), [
-      [zoned('Time'), e => moment(e.timestamp), 'whole'], ['Type', e => e.type], ['Symbol', e => e.symbol && link(e.symbol, 'events', { ...query, symbol: e.symbol, after: '' })],
+      [zoned('Time'), e => moment(e.timestamp), 'whole'], ['Type', kindOf], ['Symbol', e => e.symbol && link(e.symbol, 'events', { ...query, symbol: e.symbol, after: '' })],
       ['Price', price, 'number'], ['Size', size, 'number'], ['Source', e => e.source], ['Id', e => mono(e.id)], ['Risk', e => e.risk, 'number'],
       ['Why', e => why(e.ingestionId), 'number']]),
     make('div', { class: 'buttons' }, query.after && link('Newest', 'events', { ...query, after: '' }), found.next && link('Older', 'events', { ...query, after: found.nextEpoch ? `${found.next}@${found.nextEpoch}` : found.next })))

@@ -1,7 +1,7 @@
 // overview.js - this node now and in the last hour, and what became of the events that were sent to it.
-import { bad, badge, bar, link, make, note, show, table, tiles } from '../elements.js'
+import { bad, badge, bar, commands, link, make, note, show, table, tiles } from '../elements.js'
 import { bytes, clock, moment, number, rate, seconds, short, zone, zoned } from '../format.js'
-import { follow, past, perSecond } from '../metrics.js'
+import { follow, isForTrying, past, perSecond } from '../metrics.js'
 import { colour, plot, valueAxis, zoomOf, zoomText } from '../plot.js'
 
 /** @typedef {import('../metrics.js').Metrics} Metrics */
@@ -59,6 +59,20 @@ function figures(now) {
     hasRules && ['Rules that fail', trouble('rules_failing', 'rules')],
     hasRules && ['Dead letters', trouble('dead_letters', 'deadletters')],
     hasRules && ['Alarms raised', trouble('alarms_raised', 'alarms')]])
+}
+
+/** How to send events, while the cluster has none. @param {Metrics} now */
+function firstSteps(now) {
+  const isWaiting = now.of('node_role').some(({ labels, value }) => labels.role === 'waiting' && value === 1)
+  if (now.of('log_events')[0]?.value !== 0 || isWaiting) return []
+  const post = ['curl', location.origin + '/ingest', location.protocol === 'https:' && '--cacert ca.crt',
+    sessionStorage.getItem('token') && '-H "Authorization: Bearer $TOKEN"', "-H 'Content-Type: application/json'"].filter(Boolean).join(' ')
+  const trade = '{"type": "trade", "source": "demo", "id": "1", "timestamp": \'$(date +%s%N)\', "symbol": "AAPL", "price": 187.50, "size": 100}'
+  /** @type {[string, string][]} */
+  const ways = isForTrying() ? [['Send one trade over HTTP', `${post} -d '${trade}'`], ['Send a thousand made-up events', 'sluice send --generate 1000']]
+    : [['Send events over HTTP, with a producer\'s token if the node needs one', `${post} --data-binary @events.json`]]
+  return [commands([...ways, ['Load a file: CSV, JSON, Parquet or a vendor\'s format', 'sluice send trades.csv'], ['Collect from an exchange or a broker', 'sluice collect --help']]),
+    note('"sluice send" uses port 7400 of its own machine, unless you add --address or --profile. The events then appear under ', link('Events', 'events'), '.')]
 }
 
 /** An equation and its bar. @param {string} name @param {number} came @param {[tone: string, name: string, n: number][]} parts */
@@ -161,13 +175,14 @@ function graphs(view) {
 
 /** @param {import('../view.js').View} view */
 export function overview(view) {
-  const top = view.card('', 'bare')
+  const first = view.card('Send your first events', 'optional'), top = view.card('', 'bare')
   graphs(view)
   const accounts = view.card('What became of the events', 'half'), refused = view.card('Refused or dropped', 'half')
   const lines = view.card('Multicast feeds', 'optional'), collectors = view.card('Collectors', 'optional')
   const budget = view.card('Memory', 'optional')
   let hasCollectors = false
   follow(view.signal, now => {
+    show(first, ...firstSteps(now))
     show(top, figures(now))
     show(accounts, ...ledger(now))
     show(refused, reasons(now))

@@ -2,7 +2,7 @@
 import { bad, badge, code, commands, facts, link, make, note, show, table, tiles, why } from '../elements.js'
 import { moment, number, quoted, seconds, unix, zoned } from '../format.js'
 import { follow } from '../metrics.js'
-import { Refusal, reason } from '../requests.js'
+import { Refusal, isForbidden, reason } from '../requests.js'
 
 /** @param {Rule} r */
 const letters = r => (r.deadLetters > 0 ? link(bad(number(r.deadLetters)), 'deadletters', { rule: r.name }) : '0')
@@ -29,7 +29,7 @@ function one(view, name) {
         .flatMap(([title, value]) => (value ? [note(title), code(value)] : [])), !r.pattern && !r.condition && note('The rule takes every event.'))
       return r
     } catch (error) {
-      if (!(error instanceof Refusal && error.status === 403)) throw error
+      if (!isForbidden(error)) throw error
       isReader = true
       show(definition, note(reason(error)))
       return listed(view, name)
@@ -38,7 +38,7 @@ function one(view, name) {
   view.watch(body, async () => {
     const r = await (isReader ? listed(view, name) : whole())
     return [tiles([['State', badge(r.state)], ['Lag', seconds(r.lagSeconds)], ['Delivered', number(r.delivered)],
-      ['Failed attempts', number(r.failedAttempts)], ['Dead letters', letters(r)], ['Redriven', number(r.redriven)],
+      ['Failed attempts', number(r.failedAttempts)], ['Events given up', number(r.failed)], ['Dead letters', letters(r)], ['Redriven', number(r.redriven)],
       r.executions ? ['Mean execution', seconds(r.executions.meanSeconds)] : false,
       r.executions ? ['Caught failures', number(r.executions.caught)] : false]),
     facts([['Target', r.target], ['Alarm', r.alarm?.summary], ['Last error', bad(r.error)], [zoned('Failed at'), r.error && moment(r.errorTime)],
@@ -82,7 +82,7 @@ export function rules(view) {
       ['Name', r => link(make('b', {}, r.name), 'rules', { name: r.name })], ['State', r => badge(r.state)], ['Target', r => r.target],
       ['Lag', r => seconds(r.lagSeconds), 'number'], ['Delivered', r => number(r.delivered), 'number'],
       ['Failed attempts', r => number(r.failedAttempts), 'number'], ['Caught', r => r.executions && number(r.executions.caught), 'number'],
-      ['Dead letters', letters, 'number'], ['Last error', r => r.error, 'text']])]
+      ['Given up', r => number(r.failed), 'number'], ['Dead letters', letters, 'number'], ['Last error', r => r.error, 'text']])]
   })
   const calls = view.card('Functions', 'optional')
   follow(view.signal, now => show(calls, ...functions(now)))
