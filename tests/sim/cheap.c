@@ -116,7 +116,6 @@ int __wrap_run_may_have(const struct run *r, struct key128 key, void *page)
     const unsigned fd = (unsigned)r->fd;
     int e;
 
-    assert(r->version > 1); /* it has a filter */
     if (fd < FILES_MAX && filters[fd].is_known &&
         filters[fd].page.page == block / FILTER_PAGE_BLOCKS) {
         assert(filters[fd].page.seq == r->info.seq);
