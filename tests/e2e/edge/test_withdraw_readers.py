@@ -149,9 +149,9 @@ def test_many_events_are_compared(node: Node) -> None:
     assert reported(node, "--count") == 200
 
 
-def test_trades_that_lose_their_cancels_are_reported(node: Node) -> None:
+def test_trades_that_lose_their_cancels_are_reported(node):
     """by queries that end before the withdrawn time, until the cancel or correction is sent again"""
-    def reports() -> set[int]:
+    def reports():
         return {reported(node, *between(0, 60), *options.split())
                 for options in ("", "--count", "--bars 1m", "--with-quote", f"--dir {node.data}")}
 

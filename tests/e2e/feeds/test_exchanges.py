@@ -93,12 +93,13 @@ def exact(levels: list[Levels]) -> Any:
 
 
 def book_agrees(node: Node, x: Exchange, source: str) -> None:
+    got: Any = None
+
     def agrees() -> bool:
         nonlocal got
         got = book(node, x, source)
         return bool(got == exact(x.levels()))
 
-    got: Any = None
     try:
         wait_until(agrees, f"the book of {source} is the exchange's")
     except Failed as e:

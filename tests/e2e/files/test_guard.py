@@ -245,7 +245,7 @@ def test_a_replacement_does_not_leave_the_unrecorded_beginning_of_a_file(node: N
     assert stored(source) == TRUTH
 
 
-def test_ordinary_loads_need_no_option(node: Node) -> None:
+def test_ordinary_loads_need_no_option(node):
     wide = "time,A,B\n" + "".join(f"2024-07-05T14:3{n}:00Z,1{n},2{n}\n" for n in range(4))
     columns = [["--symbol", name, "--map", name + "=price"] for name in "AB"]
     equal = "time,A,A_ADJ,B\n" + "".join(f"2024-07-05T14:3{n}:00Z,1{n},1{n},1{n}\n" for n in range(4))

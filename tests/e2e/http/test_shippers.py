@@ -166,7 +166,7 @@ def test_warnings(node: Node, tmp_path: Path) -> None:
         expect_equal((answer["refused"], answer.get("warnings")), (0, warnings), "with " + ending)
 
 
-def test_open_stores_no_trade_with_doubtful_numbers(node: Node) -> None:
+def test_open_stores_no_trade_with_doubtful_numbers(node):
     """`open` reads what a record settles, and otherwise keeps it under another type"""
     for i, (members, stored, warnings) in enumerate([
             ({"price": "1,234.50", "shares": 3}, ("trade", 1234.5, 3), None),

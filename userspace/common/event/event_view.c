@@ -220,7 +220,11 @@ size_t event_sent_bytes(const struct event_view *v)
 
 #define FIELD_BIT(unused, allocation, label, type, name, number) | 1u << number
 
+#ifdef __CPPCHECK__ /* it does not read the headers that nanopb writes */
+#define FIELDS_OF(Message) 0
+#else
 #define FIELDS_OF(Message) (0 sluice_v1_##Message##_FIELDLIST(FIELD_BIT, ))
+#endif
 
 /* The fields of one message that Sluice reads, with a bit for each number. */
 struct known_fields {

@@ -304,8 +304,8 @@ static bool only_check(struct mapper *x, const struct table_options *o)
 {
     for (const struct table_only *only = o->only; only < o->only + o->onlys; only++) {
         const struct json_node *n = member_find(x, only->column);
-        const struct text v =
-            mapper_has_value(n) && !mapper_is_nested(n) ? mapper_scalar(n) : mapping_text("");
+        const bool is_scalar = n != NULL && mapper_has_value(n) && !mapper_is_nested(n);
+        const struct text v = is_scalar ? mapper_scalar(n) : mapping_text("");
 
         if (n == NULL && (x->is_table || x->scope.record->value.kind != VALUE_OBJECT)) {
             mapper_refuse(x, "", "there is no column \"%s\", which --only names", only->column);
