@@ -123,7 +123,7 @@ static void reports_fit_their_node_and_get_their_own_answers(void **state)
     (void)read_report();
     server_drop(&server);
     expect_status(-EAGAIN);
-    server_welcome(&server);
+    greet();
     begin_call(c);
     answer(read_report()->request, sluice_v1_FeedAnswer_Result_UNSUPPORTED);
     expect_status(-EOPNOTSUPP);
