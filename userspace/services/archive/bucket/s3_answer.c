@@ -14,6 +14,10 @@
 #include "base/text.h"
 #include "net/http/http_query.h"
 
+/* Later versions of expat prefer byte offsets of 64 bits, which Debian 12's lacks. An answer has at
+ * most INT_MAX bytes. */
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
+
 struct element {
     struct element *parent, *first, *last, *next; /* first and last are children */
     size_t begin, end;                            /* in the answer, with the tags */
