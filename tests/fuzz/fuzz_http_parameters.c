@@ -2,7 +2,7 @@
  * fuzz_http_parameters.c - any text after the '?' of a request, and any path of an event or a view.
  *
  * The first byte selects the route: see the end of this file. An input that begins with a slash is
- * the path of a view, with its query. An accepted query is inside its limits, and a refusal has a
+ * the path of a view, with its query. A query's body begins at the first line end. An accepted query is inside its limits, and a refusal has a
  * sentence.
  */
 #include <assert.h>
@@ -31,6 +31,14 @@ static void check_query(const sluice_v1_QueryRequest *q, enum http_format format
     for (pb_size_t i = 0; i < q->types_count; i++)
         assert(q->types[i] > 0 && q->types[i] < 128);
     assert(memchr(q->pattern, '\0', sizeof q->pattern) != NULL);
+}
+
+/* The symbols are in the request or beside it, and each one of a list can be looked up. */
+static void check_watch_list(const struct watch_list *w, const sluice_v1_QueryRequest *q)
+{
+    assert(w->n == 0 || (q->symbols_count == 0 && w->n > WATCH_LIST_SHORT_MAX));
+    for (unsigned i = 0; i < w->n; i++)
+        assert(watch_list_has(w, w->at[i].text, strlen(w->at[i].text)));
 }
 
 #define HAS_END(text) (memchr(text, '\0', sizeof(text)) != NULL)
@@ -107,14 +115,25 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         assert(e < 0 || subscribe.after[0] == '\0' ||
                ingestion_id_parse(&place, subscribe.after) == 0);
     } else {
-        e = parameters_query(&query, &output, &from,
+        const char *line_end = memchr(from.query.at, '\n', from.query.bytes);
+        struct watch_list watch;
+
+        if (line_end != NULL) {
+            from.body =
+                (struct http_text){ line_end, size - (size_t)(line_end - (const char *)data) };
+            from.query.bytes -= from.body.bytes;
+        }
+        e = parameters_query(&query, &watch, &output, &from,
                              data[0] == 'b'   ? ROUTE_BARS
                              : data[0] == 'l' ? ROUTE_LATEST
                              : data[0] == 'o' ? ROUTE_BOOK
                                               : ROUTE_EVENTS,
                              error);
-        if (e == 0)
+        if (e == 0) {
             check_query(&query, output.format, data[0] == 'b');
+            check_watch_list(&watch, &query);
+        }
+        watch_list_fini(&watch);
     }
     assert(e == 0 || (e == -EINVAL && error[0] != '\0'));
     return 0;

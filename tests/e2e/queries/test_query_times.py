@@ -107,8 +107,8 @@ def test_only_a_list_of_symbols_is_split(node):
     for query, symbols in (("symbols=A,B", ["A", "B"]), ("symbols={A,+B}", ["A", "B"]), ("symbol=A,B", ["A,B"]),
                            ("symbols=A&symbol=A,B", ["A", "A,B"])):
         assert [row["symbol"] for row in ask(node, query + "&columns=symbol")] == symbols
-    for wrong in "", "{}", "A,", "A," * 32 + "A", "A" * 81:
-        assert "1 to 32 symbols" in refusal(node, "/events?symbols=" + wrong)
+    for wrong in "", "{}", "A,", "A" * 81:
+        assert "1 to 20000 symbols" in refusal(node, "/events?symbols=" + wrong)
 
 
 def local(text, zone):

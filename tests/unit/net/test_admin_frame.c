@@ -124,14 +124,14 @@ static void a_buffer_too_small_by_a_byte_is_told(void **state)
 
 static void lengths_at_the_limit_are_taken_and_above_are_not(void **state)
 {
-    static const uint8_t at_limit[] = { 0x80, 0x80, 0x04 }, above[] = { 0x81, 0x80, 0x04 };
+    static const uint8_t at_limit[] = { 0x80, 0x80, 0x80, 1 }, above[] = { 0x81, 0x80, 0x80, 1 };
     static const uint8_t wide[] = { 0x82, 0x80, 0x80, 0x80, 0x00 };
     static const uint8_t widest[] = { 0x80, 0x80, 0x80, 0x80, 0x80, 0x00 };
     size_t head, body;
 
-    assert_int_equal(admin_frame_find(at_limit, 3, ADMIN_REQUEST_BYTES_MAX, &head, &body), -EAGAIN);
+    assert_int_equal(admin_frame_find(at_limit, 4, ADMIN_REQUEST_BYTES_MAX, &head, &body), -EAGAIN);
     assert_int_equal(body, ADMIN_REQUEST_BYTES_MAX);
-    assert_int_equal(admin_frame_find(above, 3, ADMIN_REQUEST_BYTES_MAX, &head, &body), -EMSGSIZE);
+    assert_int_equal(admin_frame_find(above, 4, ADMIN_REQUEST_BYTES_MAX, &head, &body), -EMSGSIZE);
     assert_int_equal(admin_frame_find(wide, 5, ADMIN_REQUEST_BYTES_MAX, &head, &body), -EAGAIN);
     assert_int_equal(head, 5);
     assert_int_equal(body, 2);

@@ -13,6 +13,7 @@
 
 #include "cluster/snapshot/checkpoint.h"
 #include "proto/event.pb.h"
+#include "net/watch_list.h"
 #include "store/gaps/list.h"
 #include "store/gaps/streams.h"
 #include "tests/lib/gaps_check.h"
@@ -301,13 +302,31 @@ static void a_quiet_book_is_doubted_only_after_a_kill(void **state)
 
 static uint32_t warns(const sluice_v1_QueryRequest *query)
 {
-    const struct gaps_question q = gaps_question_of(query);
+    const struct gaps_question q = gaps_question_of(query, NULL);
 
     return gaps_count(&g, &q);
 }
 
 #define WARNS(...)        warns(&(sluice_v1_QueryRequest){ __VA_ARGS__ })
 #define ONLY(list, value) .list##_count = 1, .list = { value }
+
+static void a_watch_list_is_warned_of_its_own_symbols(void **state)
+{
+    const sluice_v1_QueryRequest query = { 0 };
+    struct watch_list watch = { 0 };
+    const struct gaps_question q = gaps_question_of(&query, &watch);
+
+    COVER("x/A/trades", 10, 20, .is_time = true);
+    COVER("x/A/trades", 30, 40, .is_time = true);
+    assert_int_equal(pass(STREAMS_WAIT_NS), 1);
+    assert_int_equal(watch_list_take(&watch, "symbols", "AA,B"), 0);
+    watch_list_sort(&watch);
+    assert_int_equal(gaps_count(&g, &q), 0);
+    assert_int_equal(watch_list_take(&watch, "symbols", "A"), 0);
+    watch_list_sort(&watch);
+    assert_int_equal(gaps_count(&g, &q), 1);
+    watch_list_fini(&watch);
+}
 
 static void decide(const char *stream, uint8_t flags)
 {
@@ -599,6 +618,7 @@ int main(void)
         cmocka_unit_test_setup(failures_and_notices_are_news, set_up),
         cmocka_unit_test_setup(answers_take_turns, set_up),
         cmocka_unit_test_setup(no_accepted_gap_of_a_book_is_forgotten, set_up),
+        cmocka_unit_test_setup(a_watch_list_is_warned_of_its_own_symbols, set_up),
         cmocka_unit_test_setup(no_accepted_gap_of_trades_is_forgotten_or_doubts_a_book, set_up),
         cmocka_unit_test_setup(a_quiet_book_is_doubted_only_after_a_kill, set_up),
         cmocka_unit_test_setup(what_is_not_tracked_is_named, set_up),

@@ -29,7 +29,9 @@ enum {
 #define FITS(name, number, member, message, ...)                                                   \
     _Static_assert(sluice_v1_##message##_size <= sluice_v1_QueryRequest_size, #name);
 ADMIN_REQUESTS(FITS, FITS)
-_Static_assert(ADMIN_REQUEST_ENCODED_MAX <= ADMIN_REQUEST_BYTES_MAX, "the longest request");
+_Static_assert(ADMIN_REQUEST_ENCODED_MAX + WATCH_LIST_MAX * (2 + EVENT_SYMBOL_BYTES_MAX) <=
+                   ADMIN_REQUEST_BYTES_MAX,
+               "the longest request");
 
 /* Bytes of a field with a one-byte tag. */
 static size_t string_bytes(size_t bytes) { return 1 + wire_varint_bytes(bytes) + bytes; }
@@ -73,6 +75,34 @@ static const pb_msgdesc_t *request_fields(uint32_t which)
 
 bool admin_request_is_known(uint32_t which) { return request_fields(which) != NULL; }
 
+/* nanopb's struct has no room for a watch list, so it gets only the other fields of a query. */
+static int decode_query(struct admin_request *ret, const struct field *body)
+{
+    const uint8_t *at = body->data;
+    struct field_walk walk;
+    struct field f;
+    int e;
+
+    field_walk_init(&walk, body->data, body->bytes);
+    while ((e = field_walk_next(&walk, &f)) > 0) {
+        const uint8_t *end = walk.end - walk.in.bytes_left;
+        pb_istream_t in = pb_istream_from_buffer(at, (size_t)(end - at));
+
+        at = end;
+        if (f.tag == sluice_v1_QueryRequest_symbols_tag && f.wire == PB_WT_STRING)
+            e = watch_list_add(&ret->watch, (const char *)f.data, f.bytes);
+        else if (!pb_decode_ex(&in, sluice_v1_QueryRequest_fields, &ret->query, PB_DECODE_NOINIT))
+            e = -EBADMSG;
+        if (e < 0)
+            break;
+    }
+    if (e == 0)
+        watch_list_end(&ret->watch, &ret->query);
+    else
+        watch_list_fini(&ret->watch);
+    return e == 0 || e == -ENOMEM ? e : -EBADMSG;
+}
+
 int admin_request_decode(struct admin_request *ret, const uint8_t *message, size_t bytes)
 {
     struct field_walk walk;
@@ -91,27 +121,39 @@ int admin_request_decode(struct admin_request *ret, const uint8_t *message, size
     if (rc < 0 || body.tag == 0)
         return -EBADMSG;
     memset(ret, 0, sizeof *ret);
+    ret->which = (enum admin_request_body)body.tag;
+    if (ret->which == ADMIN_QUERY)
+        return decode_query(ret, &body);
     in = pb_istream_from_buffer(body.data, body.bytes);
     /* The members of the union all begin where it begins. */
-    if (!pb_decode(&in, request_fields(body.tag), &ret->status))
-        return -EBADMSG;
-    ret->which = (enum admin_request_body)body.tag;
-    return 0;
+    return pb_decode(&in, request_fields(body.tag), &ret->status) ? 0 : -EBADMSG;
+}
+
+static bool encode_body(pb_ostream_t *out, const struct admin_request *r)
+{
+    bool fits = pb_encode(out, request_fields(r->which), &r->status);
+
+    for (unsigned i = 0; fits && r->which == ADMIN_QUERY && i < r->watch.n; i++) {
+        const char *symbol = r->watch.at[i].text;
+
+        fits = pb_encode_tag(out, PB_WT_STRING, sluice_v1_QueryRequest_symbols_tag) &&
+               pb_encode_string(out, (const pb_byte_t *)symbol, strlen(symbol));
+    }
+    return fits;
 }
 
 int64_t admin_request_encode(const struct admin_request *r, uint8_t *buf, size_t cap)
 {
-    const pb_msgdesc_t *fields = request_fields(r->which);
-    pb_ostream_t out = pb_ostream_from_buffer(buf, cap);
-    size_t body, message;
+    pb_ostream_t out = pb_ostream_from_buffer(buf, cap), sizing = PB_OSTREAM_SIZING;
 
-    assert(fields != NULL);
-    if (!pb_get_encoded_size(&body, fields, &r->status))
+    assert(admin_request_is_known(r->which));
+    if (!encode_body(&sizing, r))
         return -EMSGSIZE;
-    message = body_field_bytes(r->which, body);
+    const size_t body = sizing.bytes_written, message = body_field_bytes(r->which, body);
+
     assert(message <= ADMIN_REQUEST_BYTES_MAX);
     if (!pb_encode_varint(&out, message) || !pb_encode_tag(&out, PB_WT_STRING, r->which) ||
-        !pb_encode_varint(&out, body) || !pb_encode(&out, fields, &r->status))
+        !pb_encode_varint(&out, body) || !encode_body(&out, r))
         return -EMSGSIZE;
     assert(out.bytes_written == wire_varint_bytes(message) + message);
     return (int64_t)out.bytes_written;

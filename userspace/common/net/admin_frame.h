@@ -18,13 +18,14 @@
 #include <stdint.h>
 
 #include "net/admin_requests.h"
+#include "net/watch_list.h"
 #include "proto/admin.pb.h"
 
-#define ADMIN_REQUEST_BYTES_MAX  (64u * 1024u)
+#define ADMIN_REQUEST_BYTES_MAX  WATCH_LIST_BYTES_MAX
 #define ADMIN_RESPONSE_BYTES_MAX (640u * 1024u)
 #define ADMIN_DELIMITER_MAX      5u   /* a varint of 32 bits */
 #define ADMIN_ERROR_BYTES        512u /* AdminResponse.error with its NUL */
-/* The longest request that admin_request_encode() makes: a query with a pattern. */
+/* The longest request without a watch list: a query with a pattern. */
 #define ADMIN_REQUEST_ENCODED_MAX (sluice_v1_QueryRequest_size + 16u)
 
 #define ADMIN_QUERY_TIMEOUT_MS 60000u /* of a query whose timeout_ms is 0 */
@@ -45,6 +46,7 @@ struct admin_request {
     union {
         ADMIN_REQUESTS(ADMIN_MEMBER, ADMIN_MEMBER)
     };
+    struct watch_list watch; /* beside `query`; on the wire, these are its `symbols` */
 };
 
 struct admin_response {
@@ -71,7 +73,8 @@ struct admin_event {
 int admin_frame_find(const uint8_t *data, size_t bytes, size_t bytes_max, size_t *ret_head,
                      size_t *ret_body);
 
-/* Exactly one body must be there; other fields are skipped. Returns 0 or -EBADMSG. */
+/* Exactly one body must be there; other fields are skipped. Returns 0, after which the caller owns
+ * ret->watch, or -EBADMSG or -ENOMEM. */
 int admin_request_decode(struct admin_request *ret, const uint8_t *message, size_t bytes);
 
 /* Writes the delimited frame; returns its bytes, or -EMSGSIZE when cap is too small. */

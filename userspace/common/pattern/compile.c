@@ -222,6 +222,30 @@ bool pattern_asks_for(const struct pattern *p, const char *member)
     return object_asks_for(&p->top, event_member_find(member, strlen(member)));
 }
 
+bool pattern_texts_of(const struct pattern *p, const char *member,
+                      bool (*each)(void *arg, const char *text, size_t bytes), void *arg)
+{
+    const int number = event_member_find(member, strlen(member));
+    const struct pattern_field *f = p->top.fields;
+
+    assert(p->of == PATTERN_OF_EVENTS && number >= 0);
+    while (f != NULL && f->member != number)
+        f = f->next;
+    if (f == NULL || f->conditions == NULL || p->is_of_envelope)
+        return false;
+    /* A text that is an IP address also equals the other spellings of that address. */
+    for (const struct condition *c = f->conditions; c != NULL; c = c->next)
+        if (c->kind != CONDITION_TEXT || c->net.bytes != 0 ||
+            !each(arg, c->value.text, c->value.bytes))
+            return false;
+    return true;
+}
+
+bool pattern_has_one_field(const struct pattern *p)
+{
+    return p->top.fields != NULL && p->top.fields->next == NULL && p->top.eithers == NULL;
+}
+
 bool pattern_is_of_envelope(const struct pattern *p) { return p->is_of_envelope; }
 
 void pattern_free(struct pattern *p)

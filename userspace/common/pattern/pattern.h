@@ -44,6 +44,13 @@ bool pattern_is_of_envelope(const struct pattern *p);
 /* Has the pattern a condition for this member of an event's top? For PATTERN_OF_EVENTS alone. */
 bool pattern_asks_for(const struct pattern *p, const char *member);
 
+/* Does the pattern require this member of an event's top to equal one of some texts? Those are
+ * given to each(), which returns false to say no. For PATTERN_OF_EVENTS alone. */
+bool pattern_texts_of(const struct pattern *p, const char *member,
+                      bool (*each)(void *arg, const char *text, size_t bytes), void *arg);
+/* Has its top exactly one field, and no $or? */
+bool pattern_has_one_field(const struct pattern *p);
+
 /* 1: the event matches, 0: it does not, -EBADMSG: it is no event. For PATTERN_OF_EVENTS alone. A
  * view may be held against many patterns, one after the other. */
 int pattern_match_event(const struct pattern *p, struct event_view *v);

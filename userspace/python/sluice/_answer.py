@@ -41,6 +41,18 @@ BAR_WARNINGS = {
 }
 LAG_TOLD_MS = 1000
 TARGET_BYTES_MAX = 15_000  # a node takes 16 KiB with all headers
+URL_SYMBOLS_MAX = 32  # so many fit into the 8 KiB that a proxy may take
+
+
+def with_symbols_in_body(parameters: list[tuple[str, str]]) -> tuple[list[tuple[str, str]], bytes]:
+    """Moves a watch list into the body of a POST. A line of it cannot have a quote or a line break."""
+    def fits_line(name: str, value: str) -> bool:
+        return name == "symbol" and not set(value) & set('"\r\n')
+
+    lines = [f'"{value}"\n' for name, value in parameters if fits_line(name, value)]
+    if len(lines) <= URL_SYMBOLS_MAX:
+        return parameters, b""
+    return [pair for pair in parameters if not fits_line(*pair)] + [("symbols-file", "body")], "".join(lines).encode()
 
 
 class Answer:
@@ -59,10 +71,11 @@ class Answer:
         self._warns_of_lag = not given.keys() & {"barrier", "max-lag-s"}
         self._is_limited = bool(given.keys() & {"timeout", "scan-max"})
         parameters = [("decimals", given.get("decimals", "18")), *parameters, ("format", "arrow")]
+        parameters, self._body = with_symbols_in_body(parameters)
         self._target = f"{path}?{urlencode(parameters)}"
         if len(self._target) > TARGET_BYTES_MAX:
             raise RequestError(f"the query is too long: its URL has {len(self._target)} bytes, and may have at most "
-                               f"{TARGET_BYTES_MAX}. Ask for the symbols in several groups, or for all of them")
+                               f"{TARGET_BYTES_MAX}. Give many symbols as `symbol`, and not in a pattern")
         is_export = path != "/bars" and not given.keys() & {"limit", "count", "group-by"}
         self._query_s = float(given.get("timeout", EXPORT_S if is_export else QUERY_S))
 
@@ -169,7 +182,8 @@ class Answer:
         with contextlib.ExitStack() as cleanup:
             connection.sock = cleanup.enter_context(self._cluster.connect(address, by_role=False))
             try:
-                connection.request("GET", self._target, headers={"Authorization": "Bearer " + token} if token else {})
+                connection.request("POST" if self._body else "GET", self._target, self._body or None,
+                                   {"Authorization": "Bearer " + token} if token else {})
                 patient: Any = PatientSocket(self._cluster, address, connection.sock, self._query_s,
                                              lambda: progress.update(progress.rows, "waiting for the node"))
                 response = http.client.HTTPResponse(patient)

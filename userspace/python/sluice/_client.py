@@ -37,7 +37,6 @@ Pattern = str | os.PathLike[str] | Mapping[str, Any] | None
 RANGE = {"start": "from", "end": "to"}
 # The numbers that a node takes for milliseconds since 1970: see userspace/common/base/time/when.c.
 MILLISECONDS = range(10 ** 10, 10 ** 13)
-SYMBOLS_MAX = 32  # as parameters of a query
 NAME_BYTES_MAX, MEMBER_NAME_BYTES_MAX, PATTERN_BYTES_MAX, POSITION_BYTES_MAX = 64, 80, 16384, 40  # proto/wire.options
 JSON_NAMES = {name: re.sub("_(.)", lambda letter: letter[1].upper(), name)
               for detail in DETAILS.values() for name in detail.names}
@@ -301,11 +300,6 @@ class Client:
             raise RequestError("limit is at least 1, or None for all rows")
         if given.get("barrier") is None:
             given["barrier"] = given.get("max_lag_s") is None and not given.get("allow_stale")
-        if isinstance(given["symbol"], Iterable) and not isinstance(given["symbol"], str):
-            symbols = given["symbol"] = list(given["symbol"])
-            where = given.get("where") or {}
-            if len(symbols) > SYMBOLS_MAX and isinstance(where, Mapping) and "symbol" not in where:
-                given |= {"symbol": None, "where": {**where, "symbol": symbols}}
         return Answer(self._cluster, path, list(parameters(given, bool(given.get("time_zone")))), self._progress,
                       times)
 

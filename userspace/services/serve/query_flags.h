@@ -9,9 +9,9 @@
 
 #include "base/options/command_line.h"
 #include "event/time_form.h"
+#include "net/watch_list.h"
 #include "query/bars/options.h"
 #include "query/market/market.h"
-#include "serve/symbol_list.h"
 
 enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
 
@@ -20,10 +20,15 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
 /* clang-format off */
 #define QUERY_FLAGS(HEADING, ROW, TAKE) \
     HEADING("Which events:") \
-    ROW(ANY_QUERY | GAPS, "symbol", "SYMBOL", FLAG_CALL_ALL(TAKE(symbol)), \
+    ROW(ANY_QUERY | GAPS, "symbol", "SYMBOL", \
+        FLAG_CALL(watch, watch_list_take_one, .takes = WATCH_LIST_ONE), \
         "of this symbol; --symbol, --source and --type may be repeated") \
-    ROW(NOT_BOOK, "symbols", "LIST", FLAG_CALL(request, symbol_list_take, .takes = SYMBOL_LISTS), \
+    ROW(NOT_BOOK, "symbols", "LIST", \
+        FLAG_CALL(watch, watch_list_take, .takes = WATCH_LIST_COMMAS), \
         "of these symbols, like AAPL,MSFT") \
+    ROW(NOT_BOOK, WATCH_LIST_PARAMETER, "FILE", \
+        FLAG_CALL_ALL(TAKE(symbols_file), .in_full = true), \
+        "of the symbols in this file, which has one on each line") \
     ROW(ANY_QUERY | GAPS, "source", "SOURCE", FLAG_CALL_ALL(TAKE(source)), "from this source") \
     ROW(NOT_BOOK | GAPS, "type", "TYPE", FLAG_CALL_ALL(TAKE(type)), \
         "of this type: trade, quote, orderbook, bar, or a name or number of your own") \

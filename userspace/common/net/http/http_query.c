@@ -34,6 +34,16 @@ bool http_query_next(struct http_text *rest, struct http_text *name, struct http
     return false;
 }
 
+bool http_query_has(struct http_text query, const char *name)
+{
+    struct http_text found, value;
+
+    while (http_query_next(&query, &found, &value))
+        if (http_text_is(found, name))
+            return true;
+    return false;
+}
+
 ssize_t http_unescape(struct http_text text, bool query, char *to, size_t cap)
 {
     size_t n = 0;

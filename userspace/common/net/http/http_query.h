@@ -16,6 +16,9 @@
  * without '=' has an empty value. Returns false at the end. */
 bool http_query_next(struct http_text *rest, struct http_text *name, struct http_text *value);
 
+/* Has the query a parameter of this name, written without escapes? */
+bool http_query_has(struct http_text query, const char *name);
+
 /* Replaces escapes. A '+' becomes a space in a query, and stays one in a path. Writes a string of
  * at most cap bytes with its NUL, and returns its length. -EINVAL: an escape is wrong, or the text
  * would not be UTF-8 or have a NUL; -ENOBUFS: it is too long. */

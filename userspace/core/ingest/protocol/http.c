@@ -37,6 +37,8 @@
 #include "ingest/transport/refused.h"
 #include "ingest/transport/sender.h"
 #include "net/http/http_cors.h"
+#include "net/http/http_query.h"
+#include "net/watch_list.h"
 #include "net/http/http_response.h"
 
 #define PATH       "/ingest"
@@ -113,8 +115,8 @@ static void hand_over(struct worker *w, struct connection *c, struct http_exchan
     c->state = CONN_DEAD;
 }
 
-/* No other path takes a body, so this is a producer with a wrong address. The path is not shown,
- * because it may be a secret of another system. */
+/* Only a query's watch list is a body for another path, so this is a producer with a wrong address.
+ * The path is not shown, because it may be a secret of another system. */
 static void path_refused(struct worker *w, const struct connection *c, struct http_exchange *x)
 {
     if (!x->is_noted)
@@ -151,7 +153,8 @@ static void head_take(struct worker *w, struct connection *c, struct http_exchan
     }
     x->is_put_events = r->method == METHOD_POST && http_header(r, HEADER_X_AMZ_TARGET).at != NULL;
     if (!x->is_put_events && !is_for_events(w, r)) {
-        if (r->method == METHOD_POST || r->method == METHOD_PUT)
+        if ((r->method == METHOD_POST && !http_query_has(r->query, WATCH_LIST_PARAMETER)) ||
+            r->method == METHOD_PUT)
             path_refused(w, c, x);
         hand_over(w, c, x, http_request_accepts(r, HTTP_EVENT_STREAM));
         return;

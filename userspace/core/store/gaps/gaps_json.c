@@ -107,8 +107,8 @@ int gaps_json(gaps_ask_fn ask, const void *arg, const sluice_v1_GapsRequest *req
         for (pb_size_t i = 0; e == 0 && i < (of_runs ? page->runs_count : page->gaps_count); i++) {
             if (next.kind != request->kind && !gaps_is_accepted(&page->gaps[i]))
                 continue;
-            if (of_runs ? !gaps_run_concerns(&page->runs[i].run, query)
-                        : !gaps_entry_concerns(&page->gaps[i], query))
+            if (of_runs ? !gaps_run_concerns(&page->runs[i].run, query, NULL)
+                        : !gaps_entry_concerns(&page->gaps[i], query, NULL))
                 continue;
             if (skip > 0)
                 skip--;

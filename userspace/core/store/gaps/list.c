@@ -67,9 +67,12 @@ uint32_t gaps_during(const struct cluster_gaps *g, uint64_t from_ns, uint64_t to
     return n;
 }
 
-struct gaps_question gaps_question_of(const sluice_v1_QueryRequest *query)
+struct gaps_question gaps_question_of(const sluice_v1_QueryRequest *query,
+                                      const struct watch_list *watch)
 {
-    struct gaps_question q = { .from_ns = query->from_ns, .to_ns = query->to_ns, .query = query };
+    struct gaps_question q = {
+        .from_ns = query->from_ns, .to_ns = query->to_ns, .query = query, .watch = watch
+    };
 
     if (query->market == sluice_v1_QueryRequest_Market_LATEST && query->as_of_ns != 0 &&
         (q.to_ns == 0 || query->as_of_ns < q.to_ns))
@@ -77,16 +80,19 @@ struct gaps_question gaps_question_of(const sluice_v1_QueryRequest *query)
     return q;
 }
 
-static bool stream_concerns(const char *stream, const sluice_v1_QueryRequest *query)
+static bool stream_concerns(const char *stream, const sluice_v1_QueryRequest *query,
+                            const struct watch_list *watch)
 {
     return untracked_is_marker(stream) ? untracked_concerns(stream, query)
-                                       : stream_name_concerns(stream, query);
+                                       : stream_name_concerns(stream, query, watch);
 }
 
 /* A producer's batch may have any event. */
-bool gaps_run_concerns(const sluice_v1_ProducerRun *run, const sluice_v1_QueryRequest *query)
+bool gaps_run_concerns(const sluice_v1_ProducerRun *run, const sluice_v1_QueryRequest *query,
+                       const struct watch_list *watch)
 {
-    return query == NULL || run->unit == GAPS_BATCHES || stream_concerns(run->producer, query);
+    return query == NULL || run->unit == GAPS_BATCHES ||
+           stream_concerns(run->producer, query, watch);
 }
 
 /* Counts the open gaps that may lack events of a query. */
@@ -103,7 +109,7 @@ static uint32_t count_for_query(const struct cluster_gaps *g, const struct gaps_
         for (uint32_t i = missing_find(g, run->id, 0); missing_is_at(g, i, run->id, UINT64_MAX);
              i++)
             during += g->gap[i].is_open && is_during(&g->gap[i], q->from_ns, q->to_ns);
-        if (during > 0 && gaps_run_concerns(run, q->query))
+        if (during > 0 && gaps_run_concerns(run, q->query, q->watch))
             n += during;
     }
     return n;
@@ -111,12 +117,13 @@ static uint32_t count_for_query(const struct cluster_gaps *g, const struct gaps_
 
 /* The gap of several streams has a star in its name, in place of their symbols or sources. Unless
  * it names a channel, it may include a broker's stream, whose events have any source. */
-bool gaps_entry_concerns(const sluice_v1_GapEntry *e, const sluice_v1_QueryRequest *query)
+bool gaps_entry_concerns(const sluice_v1_GapEntry *e, const sluice_v1_QueryRequest *query,
+                         const struct watch_list *watch)
 {
     if (query == NULL || e->gap.unit == GAPS_BATCHES)
         return true;
     if (e->gap.run_id != 0)
-        return stream_concerns(e->producer, query);
+        return stream_concerns(e->producer, query, watch);
     return e->producer[0] == '*' || !runs_has_no_books(e->producer) ||
            untracked_concerns(e->producer, query);
 }
@@ -127,7 +134,7 @@ static uint32_t count_accepted(const struct cluster_gaps *g, const struct gaps_q
 
     for (const sluice_v1_GapEntry *e = g->closed; e < g->closed + g->closed_n; e++)
         n += gaps_is_accepted(e) && is_during(&e->gap, q->from_ns, q->to_ns) &&
-             gaps_entry_concerns(e, q->query);
+             gaps_entry_concerns(e, q->query, q->watch);
     return n;
 }
 

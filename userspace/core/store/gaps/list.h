@@ -23,6 +23,8 @@ void gaps_list(const struct cluster_gaps *g, const sluice_v1_GapsRequest *reques
 /* Counts the open gaps that may lack events from from_ns on and before to_ns (0: no end). */
 uint32_t gaps_during(const struct cluster_gaps *g, uint64_t from_ns, uint64_t to_ns);
 
+struct watch_list;
+
 struct gaps_question {
     uint64_t from_ns, to_ns;
     /* With a symbol, from_ns is the time of a book's snapshot. Only the streams that may feed that
@@ -34,6 +36,7 @@ struct gaps_question {
     uint64_t newest_ns;   /* of the book's last event, which was read after now_ns */
     /* Without a symbol: if set, only the streams count of which this query may read events. */
     const sluice_v1_QueryRequest *query;
+    const struct watch_list *watch; /* beside that query; may be NULL, here and below */
     uint64_t *heard_ns; /* if set, it gets the time of the last report of the book's own stream */
     uint32_t *feeds;    /* if set, it gets the number of the source's feeds heard since feeds_ns */
     uint64_t feeds_ns;
@@ -41,11 +44,14 @@ struct gaps_question {
 };
 
 /* The question for the open and accepted gaps of a query, other than of a book. Borrows it. */
-struct gaps_question gaps_question_of(const sluice_v1_QueryRequest *query);
+struct gaps_question gaps_question_of(const sluice_v1_QueryRequest *query,
+                                      const struct watch_list *watch);
 uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q);
 
 /* May the run or the gap have events of the query's sources, symbols and types? NULL: of any. */
-bool gaps_run_concerns(const sluice_v1_ProducerRun *run, const sluice_v1_QueryRequest *query);
-bool gaps_entry_concerns(const sluice_v1_GapEntry *e, const sluice_v1_QueryRequest *query);
+bool gaps_run_concerns(const sluice_v1_ProducerRun *run, const sluice_v1_QueryRequest *query,
+                       const struct watch_list *watch);
+bool gaps_entry_concerns(const sluice_v1_GapEntry *e, const sluice_v1_QueryRequest *query,
+                         const struct watch_list *watch);
 
 #endif

@@ -64,8 +64,11 @@ static bool reads_source(const sluice_v1_QueryRequest *q, const char *from, cons
     return q->sources_count == 0;
 }
 
-static bool reads_symbol(const sluice_v1_QueryRequest *q, const char *from, const char *end)
+static bool reads_symbol(const sluice_v1_QueryRequest *q, const struct watch_list *watch,
+                         const char *from, const char *end)
 {
+    if (watch != NULL && watch->n > 0)
+        return watch_list_has(watch, from, (size_t)(end - from));
     for (pb_size_t i = 0; i < q->symbols_count; i++)
         if (is_named(q->symbols[i], from, end))
             return true;
@@ -99,7 +102,8 @@ static bool reads_type(const sluice_v1_QueryRequest *q, uint32_t type)
     return is_tick || q->market != sluice_v1_QueryRequest_Market_LATEST;
 }
 
-bool stream_name_concerns(const char *stream, const sluice_v1_QueryRequest *query)
+bool stream_name_concerns(const char *stream, const sluice_v1_QueryRequest *query,
+                          const struct watch_list *watch)
 {
     const char *first = strchr(stream, '/'), *last = strrchr(stream, '/');
     const struct channel *c = first != last ? channel_of(stream) : NULL;
@@ -113,7 +117,7 @@ bool stream_name_concerns(const char *stream, const sluice_v1_QueryRequest *quer
     for (const char *slash = first; slash != NULL; slash = strchr(slash + 1, '/')) {
         if (!reads_source(query, stream, slash))
             continue;
-        if (c == NULL || (slash < last && reads_symbol(query, slash + 1, last)))
+        if (c == NULL || (slash < last && reads_symbol(query, watch, slash + 1, last)))
             return true;
     }
     return false;

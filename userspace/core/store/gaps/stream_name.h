@@ -12,14 +12,16 @@
 #ifndef SLUICE_STORE_GAPS_STREAM_NAME_H
 #define SLUICE_STORE_GAPS_STREAM_NAME_H
 
-#include "proto/admin.pb.h"
+#include "net/watch_list.h"
 
 bool stream_name_is_channel(const char *stream);
 /* Tells a topic from a session, by the part of its name after the source and the slash. */
 bool stream_name_is_topic(const char *rest);
 /* May the stream's events have another source than its name says? */
 bool stream_name_has_any_source(const char *stream);
-/* May the query read an event of the stream? The query's times and its pattern are not used. */
-bool stream_name_concerns(const char *stream, const sluice_v1_QueryRequest *query);
+/* May the query read an event of the stream? The query's times and its pattern are not used. The
+ * watch list beside it may be NULL. */
+bool stream_name_concerns(const char *stream, const sluice_v1_QueryRequest *query,
+                          const struct watch_list *watch);
 
 #endif

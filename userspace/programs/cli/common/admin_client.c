@@ -267,14 +267,9 @@ static ssize_t client_read(struct admin_client *c, void *to, size_t bytes, int t
     return n == -ETIMEDOUT ? -EHOSTUNREACH : n; /* TCP has given up, so more waiting is useless */
 }
 
-int admin_client_send(struct admin_client *c, const struct admin_request *r)
+static int send_frame(struct admin_client *c, const uint8_t *frame, int64_t bytes)
 {
-    uint8_t frame[ADMIN_REQUEST_ENCODED_MAX];
-    int64_t bytes = admin_request_encode(r, frame, sizeof frame), at = 0;
-
-    if (bytes < 0)
-        return (int)bytes;
-    while (at < bytes) {
+    for (int64_t at = 0; at < bytes;) {
         ssize_t n = client_write(c, frame + at, (size_t)(bytes - at));
 
         if (n == -EINTR)
@@ -286,6 +281,17 @@ int admin_client_send(struct admin_client *c, const struct admin_request *r)
         at += n;
     }
     return 0;
+}
+
+int admin_client_send(struct admin_client *c, const struct admin_request *r)
+{
+    const size_t cap = ADMIN_REQUEST_BYTES_MAX + ADMIN_DELIMITER_MAX;
+    uint8_t *frame = malloc(cap);
+    const int64_t bytes = frame != NULL ? admin_request_encode(r, frame, cap) : -ENOMEM;
+    const int e = bytes < 0 ? (int)bytes : send_frame(c, frame, bytes);
+
+    free(frame);
+    return e;
 }
 
 static int client_find(const struct admin_client *c, size_t *head, size_t *body)

@@ -159,5 +159,6 @@ int query_main(int argc, char **argv)
     if (rc == CLI_OK)
         rc = o.dir != NULL ? query_local(&o) : query_node(&o);
     export_close(o.export);
+    watch_list_fini(&o.watch);
     return rc;
 }

@@ -30,7 +30,8 @@ struct query_options {
     uint32_t decimals;
     struct export *export; /* owned; NULL: the format is for people */
     sluice_v1_QueryRequest request;
-    bool handles_doubt; /* the caller has dealt with the log's warning about the position */
+    struct watch_list watch; /* beside the request */
+    bool handles_doubt;      /* the caller has dealt with the log's warning about the position */
     /* Gets the events instead of stdout. Returns 0, 1 to end, or a negative errno. NULL: stdout. */
     int (*event)(void *arg, const struct event_out *event);
     void *arg;
@@ -40,6 +41,7 @@ struct query_options {
 
 /* query_options.c. These are for FLAG_CALL, with a struct query_options. */
 int query_take_symbol(void *options, const char *name, const char *value);
+int query_take_symbols_file(void *options, const char *name, const char *path);
 int query_take_source(void *options, const char *name, const char *value);
 int query_take_type(void *options, const char *name, const char *value);
 /* Refuses arguments that are no options. Returns as cli_parse(), whose result rc is. */

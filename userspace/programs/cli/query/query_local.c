@@ -118,7 +118,7 @@ static sluice_v1_QueryEnd end_of(const struct query_result *result)
 int query_local(struct query_options *o)
 {
     const struct answer_sink sink = { o, on_event, on_count, on_bar, NULL };
-    struct answer_from from = { .last = UINT64_MAX, .counts_withdrawn = true };
+    struct answer_from from = { .last = UINT64_MAX, .counts_withdrawn = true, .watch = &o->watch };
     char log[PATH_MAX], error[ANSWER_ERROR_BYTES];
     struct expiry expiry = { 0 };
     struct withdrawn *withdrawn;
@@ -157,7 +157,7 @@ int query_local(struct query_options *o)
     e = query_answer(&from, &o->request, &sink, &result, error);
     query_take_range(&o->request, &result);
     if (e >= 0 && from.gaps.arg == NULL) {
-        const struct gaps_question question = gaps_question_of(&o->request);
+        const struct gaps_question question = gaps_question_of(&o->request, &o->watch);
 
         from.gaps.arg = read_gaps(o, log);
         result.gaps = gaps_count(from.gaps.arg, &question);

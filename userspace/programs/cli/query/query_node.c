@@ -146,6 +146,7 @@ int query_node(struct query_options *o)
     ask = cli_alloc(sizeof *ask);
     ask->which = ADMIN_QUERY;
     ask->query = o->request;
+    ask->watch = o->watch;
     ask->query.progress_ms = PROGRESS_MS;
     ask->query.allows_stale |= o->common.lag_s_max > 0; /* read_point() has checked that limit */
     if (o->request.market != sluice_v1_QueryRequest_Market_NO_MARKET)

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/time/when.h"
 #include "cli/common/ask.h"
+#include "cli/common/text_file.h"
 #include "cli/common/times.h"
 #include "cli/common/type_names.h"
 #include "cli/common/where.h"
@@ -38,6 +39,19 @@ int query_take_symbol(void *options, const char *name, const char *value)
 
     return take_name((char *)r->symbols, sizeof r->symbols[0], &r->symbols_count,
                      sizeof r->symbols / sizeof r->symbols[0], name, value);
+}
+
+int query_take_symbols_file(void *options, const char *name, const char *path)
+{
+    struct query_options *o = options;
+    char error[WATCH_LIST_ERROR_BYTES];
+    struct text_file file = { 0 };
+    int rc = text_file_read(&file, path, WATCH_LIST_BYTES_MAX, CLI_USAGE);
+
+    if (rc == CLI_OK && watch_list_read(&o->watch, file.data, file.bytes, error) < 0)
+        rc = cli_error(CLI_USAGE, "%s: %s", file.name, error);
+    free(file.data);
+    return rc;
 }
 
 int query_take_source(void *options, const char *name, const char *value)
@@ -240,6 +254,7 @@ int query_options_end(struct query_options *o)
     struct ingestion_id id;
     int rc;
 
+    watch_list_end(&o->watch, r);
     r->newest_first |= o->order == QUERY_NEWEST;
     r->log_order |= o->order == QUERY_LOG_ORDER;
     if (o->common.json)

@@ -170,7 +170,7 @@ static bool concerns_stream(const struct withdrawal *w, const char *stream)
     snprintf(q.symbols[1], sizeof q.symbols[1], "%.70s" KNOWN_PERPETUAL, w->scope.symbol);
     for (unsigned i = 0; i < w->scope.types; i++)
         q.types[i] = w->scope.type[i];
-    return stream_name_concerns(stream, &q);
+    return stream_name_concerns(stream, &q, NULL);
 }
 
 /* The log does not say who has closed a gap. The load may have done so if it was running then, and

@@ -14,12 +14,14 @@
 #include "base/job/budget.h"
 #include "cluster/log/epoch.h"
 #include "cluster/disk/tiers.h"
+#include "pattern/pattern.h"
 #include "query/answer/unreplaced.h"
 #include "query/bars/bars.h"
 #include "query/bars/dates.h"
 #include "query/bars/standing.h"
 #include "query/market/market.h"
 #include "query/engine/filter.h"
+#include "query/engine/symbols.h"
 
 /* For a request that reads the events of one withdrawal. */
 struct withdrawn_reading {
@@ -34,6 +36,7 @@ struct asking {
     const struct answer_sink *sink;
     struct query query;
     struct matcher matcher;
+    struct watch_list of_pattern;
     struct withdrawn_reading withdrawn;
     struct market *market;
     struct dates own_dates, *dates;
@@ -83,6 +86,8 @@ static int take_names(struct asking *a, char error[ANSWER_ERROR_BYTES])
         if (!known)
             snprintf(q->symbol[q->symbols++].text, sizeof q->symbol[0].text, "%s", r->symbols[i]);
     }
+    if (a->from->watch != NULL && a->from->watch->n > 0)
+        query_watch(q, a->from->watch);
     for (pb_size_t i = 0; i < r->sources_count; i++)
         snprintf(q->source[q->sources++].text, sizeof q->source[0].text, "%s", r->sources[i]);
     for (pb_size_t i = 0; i < r->types_count; i++) {
@@ -128,6 +133,45 @@ static int take_as_of_time(struct asking *a, char error[ANSWER_ERROR_BYTES])
     return 0;
 }
 
+/* An event without a symbol has no such member for a pattern, but an empty name in an index. */
+static bool take_symbol_of_pattern(void *list, const char *text, size_t bytes)
+{
+    return bytes > 0 && watch_list_add(list, text, bytes) == 0;
+}
+
+/* A pattern has to read every event. So the indexes find the symbols that it lists, and a pattern
+ * that has nothing else is not asked at all. */
+static void take_symbols_of_pattern(struct asking *a)
+{
+    const struct pattern *p = a->matcher.pattern;
+
+    if (p == NULL || a->query.symbols > 0 ||
+        !pattern_texts_of(p, "symbol", take_symbol_of_pattern, &a->of_pattern))
+        return;
+    watch_list_sort(&a->of_pattern);
+    query_watch(&a->query, &a->of_pattern);
+    if (pattern_has_one_field(p) && a->request->other_types_count == 0)
+        a->query.match = NULL;
+}
+
+static int take_pattern(struct asking *a, char error[ANSWER_ERROR_BYTES])
+{
+    const sluice_v1_QueryRequest *r = a->request;
+
+    if (r->pattern[0] == '\0' && r->other_types_count == 0)
+        return 0;
+    for (pb_size_t i = 0; i < r->other_types_count; i++)
+        matcher_add_other_type(&a->matcher, r->other_types[i]);
+    a->matcher.type_name = a->from->type_name;
+    a->query.match = matcher_matches;
+    a->query.match_arg = &a->matcher;
+    const int e = matcher_init(&a->matcher, r->pattern, error);
+
+    if (e == 0)
+        take_symbols_of_pattern(a);
+    return e;
+}
+
 static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
     const sluice_v1_QueryRequest *r = a->request;
@@ -169,17 +213,7 @@ static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
     if (r->as_of_index != 0 && r->as_of_index < q->last)
         q->last = r->as_of_index;
     e = r->as_of_ns != 0 ? take_as_of_time(a, error) : 0;
-    if (e < 0)
-        return e;
-    e = take_names(a, error);
-    if (e < 0 || (r->pattern[0] == '\0' && r->other_types_count == 0))
-        return e;
-    for (pb_size_t i = 0; i < r->other_types_count; i++)
-        matcher_add_other_type(&a->matcher, r->other_types[i]);
-    a->matcher.type_name = a->from->type_name;
-    q->match = matcher_matches;
-    q->match_arg = &a->matcher;
-    return matcher_init(&a->matcher, r->pattern, error);
+    return e ?: take_names(a, error) ?: take_pattern(a, error);
 }
 
 static int is_asked_withdrawn(void *arg, const struct event_out *event)
@@ -427,6 +461,7 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
     market_free(a->market);
     standing_fini(&a->standing);
     matcher_fini(&a->matcher);
+    watch_list_fini(&a->of_pattern);
     free(a);
     return e > 0 ? 0 : e;
 }

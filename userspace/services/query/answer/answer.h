@@ -47,6 +47,7 @@ struct answer_from {
     struct standing *standing;          /* the same */
     bool counts_withdrawn;              /* for query_result.withdrawn */
     struct unreplaced_periods *periods; /* gets the times of those events; may be NULL */
+    const struct watch_list *watch;     /* beside the request; may be NULL */
 };
 
 /* Returns 0, or a negative errno with a sentence that says why. */

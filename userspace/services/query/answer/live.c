@@ -109,6 +109,7 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
                                 .gaps = q->gaps,
                                 .counts_withdrawn = q->counts_withdrawn && !q->has_begun,
                                 .periods = q->periods,
+                                .watch = &q->watch,
                                 .bars_setting = q->bars_setting,
                                 .dates = &q->dates,
                                 .standing = &q->standing,
@@ -377,7 +378,8 @@ enum budget_user live_query_user(const struct live_query *q)
 
 uint64_t live_query_bytes(const struct live_query *q)
 {
-    return has_at_most(q, SMALL_EVENTS_MAX) ? SMALL_QUERY_BYTES : QUERY_BYTES;
+    return (has_at_most(q, SMALL_EVENTS_MAX) ? SMALL_QUERY_BYTES : QUERY_BYTES) +
+           q->watch.room * sizeof *q->watch.at;
 }
 
 void live_query_refuse_memory(struct live_query *q)
@@ -388,7 +390,7 @@ void live_query_refuse_memory(struct live_query *q)
 
 uint32_t live_query_gaps(const struct live_query *q)
 {
-    const struct gaps_question question = gaps_question_of(&q->request);
+    const struct gaps_question question = gaps_question_of(&q->request, &q->watch);
 
     if (q->is_get || q->gaps.count == NULL ||
         q->request.market == sluice_v1_QueryRequest_Market_BOOK)
@@ -400,6 +402,7 @@ void live_query_fini(struct live_query *q)
 {
     market_free(q->market);
     standing_fini(&q->standing);
+    watch_list_fini(&q->watch);
 }
 
 /* Finds the record by its segment's index, if a query has opened that. Otherwise the source walks

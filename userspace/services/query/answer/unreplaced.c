@@ -13,6 +13,7 @@
 #include "base/protobuf/wire.h"
 #include "proto/event.pb.h"
 #include "query/bars/amendments.h"
+#include "query/engine/symbols.h"
 #include "query/index/format/fields.h"
 
 #define COUNTING_NS (30 * NS_PER_S) /* for all withdrawals together */
@@ -59,7 +60,7 @@ static bool narrow(struct query *q, const struct withdrawal *w)
     const unsigned asked_types = q->types;
 
     if (!has_name(q->source, q->sources, w->source) ||
-        (w->scope.by_symbol && !has_name(q->symbol, q->symbols, w->scope.symbol)))
+        (w->scope.by_symbol && !query_wants_symbol(q, w->scope.symbol, strlen(w->scope.symbol))))
         return false;
     q->sources = 1;
     strcpy(q->source[0].text, w->source);
@@ -415,13 +416,11 @@ static uint64_t key_of(const struct check *c, const sluice_v1_QueryRequest *r)
 {
     const struct query *q = &c->hidden;
     const uint64_t as_of = r->as_of_index != 0 || r->as_of_ns != 0 ? c->asked.last : 0;
+    const uint64_t symbols = query_names_hash(query_symbols(q), q->symbols);
     const uint64_t facts[] = { (uintptr_t)c->parts, q->history, c->w->digest, c->w->time_ns,
-                               q->from_ns,          q->to_ns,   as_of };
-    uint64_t key = XXH3_64bits_withSeed(q->type, q->types, XXH3_64bits(facts, sizeof facts));
+                               q->from_ns,          q->to_ns,   as_of,        symbols };
 
-    for (unsigned i = 0; i < q->symbols; i++)
-        key = XXH3_64bits_withSeed(q->symbol[i].text, strlen(q->symbol[i].text) + 1, key);
-    return key;
+    return XXH3_64bits_withSeed(q->type, q->types, XXH3_64bits(facts, sizeof facts));
 }
 
 static int add_range(struct check *c, const sluice_v1_QueryRequest *r)

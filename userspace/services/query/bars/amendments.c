@@ -250,7 +250,7 @@ static int has_any(struct making *m, struct opened *o, uint64_t from_ns, uint64_
     int e = 0;
 
     if (memchr(o->kinds, 1, o->index->header.kinds) != NULL)
-        e = m->query.symbols == 0 ? read_row(&r, INDEX_ALL) : making_rows(m, o, read_row, &r);
+        e = query_rows(&m->query, o->index, read_row, &r);
     *ret = r.has_any;
     return e;
 }
@@ -437,8 +437,8 @@ static void choose_symbols(struct finding *f)
         while (i < n && chosen[i] != symbol)
             i++;
         if (i == QUERY_NAMES_MAX) {
-            assert(range->symbols == 0);
-            f->query.symbols = 0;
+            assert(range->symbols == 0 || query_has_watch_list(range));
+            f->query.symbols = range->symbols;
             return;
         }
         chosen[i] = symbol;

@@ -135,12 +135,17 @@ static int is_moved(void *arg, const struct event_out *event)
 /* Whether a segment has bars of the query's symbols whose date may lie in its range. A summary does
  * not give the lengths of bars, so a symbol with only a few of them is taken to have daily ones. */
 struct survey {
+    const struct dates *dates;
+    struct opened part;
     bool has_bars;
     bool has_lone_bars; /* of a symbol that has no series of shorter bars there */
 };
 
-static int survey_row(const struct dates *d, struct opened *o, uint32_t row, struct survey *survey)
+static int survey_row(void *arg, uint32_t row)
 {
+    struct survey *survey = arg;
+    const struct dates *d = survey->dates;
+    const struct opened *o = &survey->part;
     const uint64_t from_ns = earliest_ns(d->range.from_ns, d->range.from_date);
     struct index_count count;
     struct index_list list;
@@ -164,36 +169,19 @@ static int survey_row(const struct dates *d, struct opened *o, uint32_t row, str
     return e;
 }
 
-static int survey_segment(const struct dates *d, struct run *r, struct part *part,
-                          struct survey *survey)
-{
-    const struct query *q = r->query;
-    struct opened o;
-    int e = opened_init(&o, r, part);
-
-    if (e == 0 && q->symbols == 0)
-        e = survey_row(d, &o, INDEX_ALL, survey);
-    for (unsigned i = 0; e == 0 && i < q->symbols; i++) {
-        uint32_t row;
-
-        e = index_find_symbol(o.index, q->symbol[i].text, strlen(q->symbol[i].text), &row);
-        e = e == 1 ? survey_row(d, &o, row, survey) : e;
-    }
-    opened_fini(&o);
-    return e;
-}
-
 /* For query.skips. A segment that ends before the range can only add daily bars. It is unpacked if
  * it may have some, and fetched from the bucket only if that is likely. */
 static bool skips_segment(void *arg, struct run *r, struct part *part)
 {
     struct dates *d = arg;
-    struct survey survey = { 0 };
+    struct survey survey = { .dates = d };
     int e;
 
     if (part->time_max >= d->range.from_ns || part->first == d->needed_first)
         return false;
-    e = survey_segment(d, r, part, &survey);
+    e = opened_init(&survey.part, r, part)
+            ?: query_rows(r->query, survey.part.index, survey_row, &survey);
+    opened_fini(&survey.part);
     if (e < 0 && e != -ENODATA) /* the query gets this error, too, and handles it */
         return false;
     if (e == 0 && !survey.has_bars)

@@ -240,14 +240,10 @@ int making_rows(const struct making *m, const struct opened *o,
     const struct query *q = &m->query;
     int e = 0;
 
-    for (uint32_t row = 1; e == 0 && q->symbols == 0 && row <= o->index->header.symbols; row++)
+    if (q->symbols > 0)
+        return query_rows(q, o->index, each, arg);
+    for (uint32_t row = 1; e == 0 && row <= o->index->header.symbols; row++)
         e = each(arg, row);
-    for (unsigned i = 0; e == 0 && i < q->symbols; i++) {
-        uint32_t row;
-
-        e = index_find_symbol(o->index, q->symbol[i].text, strlen(q->symbol[i].text), &row);
-        e = e == 1 ? each(arg, row) : e;
-    }
     return e;
 }
 

@@ -492,7 +492,8 @@ static void choose_contested(const struct making *m, struct query *q)
         if (i > 0 && c->at[i].key == c->at[i - 1].key)
             continue;
         if (q->symbols == QUERY_NAMES_MAX) {
-            q->symbols = 0;
+            assert(m->query.symbols == 0 || query_has_watch_list(&m->query));
+            q->symbols = m->query.symbols;
             return;
         }
         memcpy(q->symbol[q->symbols++].text, m->symbols.at[c->at[i].key].text,

@@ -18,7 +18,8 @@ struct groups {
 
 struct counting {
     struct run run;
-    uint64_t from_ns, to_ns; /* in the current part */
+    struct opened *part;
+    uint64_t from_ns, to_ns; /* in that part */
     enum query_group group;
     struct groups groups; /* over all parts */
     /* Counts in the current part: by the symbol's row, or by kind. */
@@ -121,8 +122,10 @@ static int count_minutes(struct counting *c, struct opened *o, uint32_t row, uin
     return e;
 }
 
-static int count_row(struct counting *c, struct opened *o, uint32_t row)
+static int count_row(void *counting, uint32_t row)
 {
+    struct counting *c = counting;
+    struct opened *o = c->part;
     const struct query *q = c->run.query;
     uint64_t first =
         o->part->time_min >= c->from_ns ? 0 : (c->from_ns + INDEX_MINUTE_NS - 1) / INDEX_MINUTE_NS;
@@ -175,26 +178,19 @@ static int take_part(struct counting *c, struct opened *o)
 static int count_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
 {
     struct counting *c = arg;
-    const struct query *q = c->run.query;
     const struct index_header *h = &o->index->header;
     bool local = c->group != GROUP_NONE && c->group != GROUP_MINUTE;
-    int e = 0;
+    int e;
 
     if (o->kinds != NULL && memchr(o->kinds, 1, h->kinds) == NULL)
         return 0; /* the part has none of the wanted types and sources */
+    c->part = o;
     c->from_ns = from_ns;
     c->to_ns = to_ns;
     c->cache.number = 0;
     if (local && (c->here = calloc((size_t)h->symbols + h->kinds + 2, sizeof *c->here)) == NULL)
         return -ENOMEM;
-    if (q->symbols == 0)
-        e = count_row(c, o, INDEX_ALL);
-    for (unsigned i = 0; e == 0 && i < q->symbols; i++) {
-        uint32_t row;
-
-        e = index_find_symbol(o->index, q->symbol[i].text, strlen(q->symbol[i].text), &row);
-        e = e == 1 ? count_row(c, o, row) : e;
-    }
+    e = query_rows(c->run.query, o->index, count_row, c);
     if (e == 0 && local)
         e = take_part(c, o);
     free(c->here);

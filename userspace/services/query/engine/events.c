@@ -170,7 +170,7 @@ static int open_part(struct merge *m, const struct stream *whole)
     struct opened o;
     int e = 0;
 
-    if (q->symbols == 0)
+    if (q->symbols == 0 || query_has_watch_list(q)) /* each row would take a cursor */
         return open_row(m, whole, NULL, INDEX_ALL);
     e = opened_init(&o, &m->run, whole->part);
     for (unsigned i = 0; e == 0 && i < q->symbols; i++) {

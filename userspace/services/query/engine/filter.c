@@ -12,11 +12,13 @@
 #include "base/hash.h"
 #include "pattern/pattern.h"
 #include "proto/event.pb.h"
+#include "query/engine/symbols.h"
 
 void filter_init(struct filter *f, const struct query *q)
 {
     f->query = q;
-    for (unsigned i = 0; i < q->symbols; i++)
+    f->hashes = query_has_watch_list(q) ? 0 : q->symbols;
+    for (unsigned i = 0; i < f->hashes; i++)
         f->symbol_hash[i] = hash_symbol(q->symbol[i].text, strlen(q->symbol[i].text));
 }
 
@@ -29,22 +31,20 @@ static bool wants_names(const struct filter *f, const struct block_view *view, u
 {
     const struct block_desc *d = &view->desc[slot];
     const struct query *q = f->query;
-    bool source = q->sources == 0, symbol = q->symbols == 0, may_be = symbol;
+    bool source = q->sources == 0, may_be = f->hashes == 0;
     struct event_names n;
 
-    for (unsigned i = 0; i < q->symbols; i++)
+    for (unsigned i = 0; i < f->hashes; i++)
         may_be |= d->symbol_hash == f->symbol_hash[i];
     if (!may_be)
         return false;
-    if (source && symbol)
+    if (source && q->symbols == 0)
         return true;
     if (event_names_find(&n, view->payload + d->offset, d->bytes) < 0)
         return false;
     for (unsigned i = 0; i < q->sources; i++)
         source |= is_text(n.source, n.source_bytes, q->source[i].text);
-    for (unsigned i = 0; i < q->symbols; i++)
-        symbol |= is_text(n.symbol, n.symbol_bytes, q->symbol[i].text);
-    return source && symbol;
+    return source && query_wants_symbol(q, n.symbol, n.symbol_bytes);
 }
 
 bool filter_wants(const struct filter *f, const struct block_view *view, uint32_t slot)

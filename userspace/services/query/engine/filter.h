@@ -14,6 +14,7 @@
 struct filter {
     const struct query *query;
     uint32_t symbol_hash[QUERY_NAMES_MAX];
+    unsigned hashes; /* 0 for a watch list */
 };
 
 void filter_init(struct filter *f, const struct query *q);

@@ -43,8 +43,6 @@ static void close_part(struct scan *s)
 
 static int open_part(struct scan *s, struct part *part)
 {
-    const struct query *q = s->run.query;
-    uint32_t row;
     int e;
 
     if (s->opened.part == part)
@@ -52,11 +50,8 @@ static int open_part(struct scan *s, struct part *part)
     close_part(s);
     e = opened_init(&s->opened, &s->run, part);
     fetch_init(&s->fetch, part, &s->opened.of, &s->run.buffer);
-    for (unsigned i = 0; e == 0 && i < q->symbols; i++)
-        e = opened_error(
-            &s->opened, &s->run,
-            index_find_symbol(s->opened.index, q->symbol[i].text, strlen(q->symbol[i].text), &row));
-    s->has_symbol = e > 0 || q->symbols == 0;
+    e = e ?: opened_error(&s->opened, &s->run, query_has_row(s->run.query, s->opened.index));
+    s->has_symbol = e > 0;
     if (e < 0)
         close_part(s);
     return e < 0 ? e : 0;

@@ -16,6 +16,7 @@
 #ifndef SLUICE_STORE_QUERY_QUERY_H
 #define SLUICE_STORE_QUERY_QUERY_H
 
+#include "net/watch_list.h"
 #include "store/event_out.h"
 #include "query/follow/position.h"
 #include "query/engine/parts.h"
@@ -24,10 +25,6 @@
 #define QUERY_NAMES_MAX  32u
 #define QUERY_FRAMES_MAX 32u
 #define QUERY_GROUPS_MAX 1000000u
-
-struct query_name {
-    char text[INDEX_SYMBOL_BYTES + 1]; /* a source is shorter */
-};
 
 struct query_place {
     uint64_t index; /* 0: none */
@@ -54,11 +51,12 @@ struct query {
     struct query_name symbol[QUERY_NAMES_MAX], source[QUERY_NAMES_MAX];
     uint8_t type[QUERY_NAMES_MAX];
     unsigned symbols, sources, types;
-    uint64_t from_ns, to_ns; /* to_ns: not included; UINT64_MAX: no end */
-    uint64_t last;           /* highest index of the log that counts */
-    uint64_t first;          /* lowest one; counts skip only whole segments before it */
-    uint64_t known_last;     /* -ENOTUNIQ if later records change the latest events; 0: they may */
-    uint64_t history;        /* of the log that has `last` */
+    const struct watch_list *watch; /* has the symbols if there are more: see symbols.h */
+    uint64_t from_ns, to_ns;        /* to_ns: not included; UINT64_MAX: no end */
+    uint64_t last;                  /* highest index of the log that counts */
+    uint64_t first;                 /* lowest one; counts skip only whole segments before it */
+    uint64_t known_last; /* -ENOTUNIQ if later records change the latest events; 0: they may */
+    uint64_t history;    /* of the log that has `last` */
     const struct expiry *expiry; /* events that have expired are not there; NULL: all are */
     /* Does the event match? 1, 0 or a negative errno. NULL: all do. */
     int (*match)(void *arg, const struct event_out *event);

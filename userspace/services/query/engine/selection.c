@@ -273,18 +273,25 @@ static bool meets_withdrawn(const struct part *part, const struct query *q)
     return list != NULL && withdrawn_meets(list, part->first, part->next - 1);
 }
 
+struct marking {
+    const struct index *index;
+    const struct query *query;
+    bool *is_read; /* for each kind */
+};
+
 /* Marks the kinds of which the row has events in the query's minutes. */
-static int mark_kinds_of_row(const struct opened *o, const struct query *q, uint32_t row,
-                             bool *is_read)
+static int mark_kinds_of_row(void *marking, uint32_t row)
 {
+    const struct marking *m = marking;
+    const struct query *q = m->query;
     struct index_count count;
     struct index_list l;
-    int e = index_counts_open(&l, o->index, row);
+    int e = index_counts_open(&l, m->index, row);
 
     while (e == 0 && (e = index_counts_next(&l, &count)) == 1) {
         if (count.minute > (q->to_ns - 1) / INDEX_MINUTE_NS)
             return 0;
-        is_read[count.kind] |= count.minute >= q->from_ns / INDEX_MINUTE_NS;
+        m->is_read[count.kind] |= count.minute >= q->from_ns / INDEX_MINUTE_NS;
         e = 0;
     }
     return e;
@@ -295,21 +302,13 @@ static int mark_kinds_of_row(const struct opened *o, const struct query *q, uint
 static int mark_read_kinds(const struct opened *o, const struct run *r, bool *is_read)
 {
     const struct query *q = r->query;
-    uint32_t row;
-    int e = 0;
 
     if (!r->aggregates ||
         (q->symbols == 0 && q->from_ns <= o->part->time_min && q->to_ns > o->part->time_max)) {
         memset(is_read, true, o->index->header.kinds);
         return 0;
     }
-    if (q->symbols == 0)
-        return mark_kinds_of_row(o, q, INDEX_ALL, is_read);
-    for (unsigned i = 0; e == 0 && i < q->symbols; i++) {
-        e = index_find_symbol(o->index, q->symbol[i].text, strlen(q->symbol[i].text), &row);
-        e = e == 1 ? mark_kinds_of_row(o, q, row, is_read) : e;
-    }
-    return e;
+    return query_rows(q, o->index, mark_kinds_of_row, &(struct marking){ o->index, q, is_read });
 }
 
 /* May the withdrawal hide events of this kind that the run reads in the part? */
@@ -317,14 +316,14 @@ static bool may_hide(const struct withdrawal *w, const struct part *part, const 
                      const struct index_kind *kind)
 {
     const struct query *q = r->query;
-    bool has_symbol = !w->scope.by_symbol || q->symbols == 0;
 
     if (!withdrawal_meets(w, part->first, part->next - 1) || !withdrawal_has_type(w, kind->type) ||
         !withdrawal_has_source(w, kind->source, kind->source_bytes) ||
         w->scope.from_ns > part->time_max || withdrawal_last_ns(w) < part->time_min)
         return false;
-    for (unsigned i = 0; !has_symbol && i < q->symbols; i++)
-        has_symbol = strcmp(q->symbol[i].text, w->scope.symbol) == 0;
+    const bool has_symbol =
+        !w->scope.by_symbol || query_wants_symbol(q, w->scope.symbol, strlen(w->scope.symbol));
+
     return !r->aggregates ||
            (has_symbol && w->scope.from_ns < q->to_ns && withdrawal_last_ns(w) >= q->from_ns);
 }
@@ -433,6 +432,7 @@ void opened_fini(struct opened *o)
 {
     part_index_close(&o->of);
     free(o->kinds);
+    free(o->watched);
     free(o->since);
     free(o->divided);
     free(o->division);
@@ -444,7 +444,6 @@ bool run_excludes(struct run *r, struct part *part)
     const struct query *q = r->query;
     bool symbol = q->symbols == 0, kind = true;
     struct opened o = { .part = part };
-    uint32_t number;
 
     if (symbol && q->types == 0 && q->sources == 0 && has_expired(&o, q->expiry) == 0 &&
         !meets_withdrawn(part, q))
@@ -453,9 +452,7 @@ bool run_excludes(struct run *r, struct part *part)
         symbol = true;
     else if (o.kinds != NULL)
         kind = memchr(o.kinds, 1, o.index->header.kinds) != NULL;
-    for (unsigned i = 0; !symbol && i < q->symbols; i++)
-        symbol =
-            index_find_symbol(o.index, q->symbol[i].text, strlen(q->symbol[i].text), &number) != 0;
+    symbol = symbol || query_has_row(q, o.index) != 0;
     opened_fini(&o);
     return !symbol || !kind;
 }
@@ -636,9 +633,22 @@ static void listed_read(const struct selection *s, struct event_out *ret)
 
 /* --- events ----------------------------------------------------------------------------------- */
 
+static int mark_watched(void *watched, uint32_t row)
+{
+    ((bool *)watched)[row] = true;
+    return 0;
+}
+
+static int find_watched(struct opened *o, const struct query *q)
+{
+    o->watched = calloc(o->index->header.symbols + 2ull, sizeof *o->watched);
+    return o->watched != NULL ? query_rows(q, o->index, mark_watched, o->watched) : -ENOMEM;
+}
+
 int selection_open(struct selection *s, struct run *r, struct part *part, struct opened *in,
                    uint32_t row, uint64_t from_ns, uint64_t to_ns, bool newest_first)
 {
+    const bool is_watched = row == INDEX_ALL && query_has_watch_list(r->query);
     int e = 0;
 
     if (in != &s->own)
@@ -646,6 +656,9 @@ int selection_open(struct selection *s, struct run *r, struct part *part, struct
     s->in = in != NULL ? in : &s->own;
     if (in == NULL)
         e = opened_init(&s->own, r, part);
+    if (e == 0 && is_watched && s->in->watched == NULL)
+        e = opened_error(s->in, r, find_watched(s->in, r->query));
+    s->watched = is_watched ? s->in->watched : NULL;
     s->from_ns = from_ns;
     s->to_ns = to_ns;
     fetch_init(&s->fetch, part, &s->in->of, &r->buffer);
@@ -684,7 +697,7 @@ static inline bool is_selected(const struct selection *s, const struct run *r,
 {
     const uint64_t index = s->in->part->first + event->record;
 
-    return opened_wants(s->in, event->kind) &&
+    return opened_wants(s->in, event->kind) && (s->watched == NULL || s->watched[event->symbol]) &&
            (s->in->since == NULL || event->record >= s->in->since[event->kind]) &&
            index >= r->query->first && index <= r->query->last &&
            (s->in->divided == NULL || !opened_hides(s->in, event));

@@ -6,7 +6,7 @@
 #define SLUICE_STORE_QUERY_SELECTION_H
 
 #include "query/engine/fetch.h"
-#include "query/engine/query.h"
+#include "query/engine/symbols.h"
 
 /* One run of a query over the parts as they are now. */
 struct run {
@@ -58,6 +58,7 @@ struct opened {
     struct part_index of;
     struct index *index; /* of.index */
     uint8_t *kinds;      /* for each kind's number: is it wanted? NULL: all are */
+    bool *watched;       /* for each row: is it on the watch list? NULL until that is needed */
     /* For each kind's number: the first record whose events have not expired. NULL: there are no
      * wanted kinds of which only some have. */
     uint32_t *since;
@@ -110,13 +111,15 @@ struct selection {
     struct opened own, *in;
     struct fetch fetch;
     uint64_t from_ns, to_ns;
+    const bool *watched; /* the part's, if the list of all is read for a watch list */
     struct index_cursor cursor;
     struct index_event at;
     uint8_t score; /* its score, in a frame with a list */
 };
 
-/* Selects the row's events in [from_ns, to_ns). in: the part if it is open already, else NULL;
- * borrowed, unless it is s->own. selection_close() must follow, also after an error. */
+/* Selects the row's events in [from_ns, to_ns). With a watch list, INDEX_ALL has only those of its
+ * symbols. in: the part if it is open already, else NULL; borrowed, unless it is s->own.
+ * selection_close() must follow, also after an error. */
 int selection_open(struct selection *s, struct run *r, struct part *part, struct opened *in,
                    uint32_t row, uint64_t from_ns, uint64_t to_ns, bool newest_first);
 void selection_close(struct selection *s);

@@ -20,15 +20,6 @@ struct whole_minutes visible_minutes(const struct part *part, uint64_t from_ns, 
     return m;
 }
 
-static uint64_t hash_names(const struct query_name *name, unsigned n)
-{
-    uint64_t hash = 0;
-
-    for (unsigned i = 0; i < n; i++)
-        hash = XXH3_64bits_withSeed(name[i].text, strlen(name[i].text), hash);
-    return hash;
-}
-
 /* The mask of kinds stands for expiry. */
 struct unpacked_key visible_key(const struct opened *o, const struct query *q,
                                 struct whole_minutes minutes, enum unpacked_kind kind,
@@ -44,8 +35,8 @@ struct unpacked_key visible_key(const struct opened *o, const struct query *q,
         minutes.from_ns,
         minutes.to_ns,
         withdrawn_digest(query_withdrawn(q)),
-        hash_names(q->symbol, q->symbols),
-        hash_names(q->source, q->sources),
+        query_names_hash(query_symbols(q), q->symbols),
+        query_names_hash(q->source, q->sources),
         XXH3_64bits(q->type, q->types),
         o->kinds != NULL ? XXH3_64bits(o->kinds, h->kinds) : 0,
     };

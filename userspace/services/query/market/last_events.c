@@ -235,15 +235,6 @@ int last_events_expire(struct last_events *t, struct parts *p, const struct quer
     return e;
 }
 
-static bool is_named(const struct query *q, const struct name *name)
-{
-    for (unsigned i = 0; i < q->symbols; i++)
-        if (strncmp(q->symbol[i].text, name->text, sizeof q->symbol[i].text) == 0 &&
-            strlen(q->symbol[i].text) == name->bytes)
-            return true;
-    return q->symbols == 0;
-}
-
 /* The last of all events is also the last of those that a query selects, if it is one of them. */
 static bool is_selected(const struct query *q, const struct newest *l)
 {
@@ -266,7 +257,7 @@ int last_events_follow(struct last_events *t, const struct last_events *guide,
         struct last_symbol *s;
         int64_t number;
 
-        if (known->first_ns >= q->to_ns || !is_named(q, name))
+        if (known->first_ns >= q->to_ns || !query_wants_symbol(q, name->text, name->bytes))
             continue;
         number = last_events_number(t, name->text, name->bytes);
         if (number < 0)
@@ -649,7 +640,7 @@ int last_events_search(struct last_events *t, struct parts *p, const struct quer
 
     if (s == NULL)
         return -ENOMEM;
-    assert(q->symbols == 0 || goes_by_symbol(t));
+    assert(q->symbols == 0 || (t->wanted_n > 0 && t->wanted_n <= q->symbols));
     s->table = t;
     s->query = *q;
     do {

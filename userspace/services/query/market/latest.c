@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/job/budget.h"
 #include "proto/event.pb.h"
+#include "query/engine/symbols.h"
 #include "query/index/format/fields.h"
 #include "query/market/latest_file.h"
 #include "query/market/standing_trade.h"
@@ -218,7 +219,8 @@ static int search_anew(struct market *m, struct last_events *table)
         q.match_arg = &asked;
     }
     for (unsigned i = 0; e == 0 && i < q.symbols; i++) {
-        const int64_t n = last_events_number(table, q.symbol[i].text, strlen(q.symbol[i].text));
+        const char *symbol = query_symbols(&q)[i].text;
+        const int64_t n = last_events_number(table, symbol, strlen(symbol));
 
         e = n < 0 ? (int)n : last_events_want(table, (uint32_t)n);
     }

@@ -191,6 +191,8 @@ static void describe_query(struct audit_note *n, const struct admin_request *r)
     }
     for (pb_size_t i = 0; i < r->query.symbols_count; i++)
         ADD(n, " --symbol %s", r->query.symbols[i]);
+    if (r->watch.n > 0)
+        ADD(n, " of %u symbols", r->watch.n);
     if (r->query.withdrawal != 0)
         ADD(n, " --withdrawal %" PRIu32, r->query.withdrawal);
 }

@@ -344,6 +344,10 @@ int connection_work(struct admin_answerer *a, struct admin_connection *c, uint64
                         ADMIN_REQUEST_BYTES_MAX);
         return 1;
     }
+    if (rc == -ENOMEM) {
+        connection_fail(c, ENOMEM, true, "no memory for the request");
+        return 1;
+    }
     if (rc < 0) {
         connection_fail(c, EBADMSG, true, "this is not an AdminRequest of this version");
         return 1;
@@ -358,6 +362,9 @@ int connection_work(struct admin_answerer *a, struct admin_connection *c, uint64
         connection_fail(c, EACCES, false, "%s, whose role is %s, may not ask for this", c->name,
                         certificate_role_name(c->role));
     }
+    if (c->query != NULL)
+        query_take_watch_list(c, &request.watch);
+    watch_list_fini(&request.watch);
     return 1;
 }
 

@@ -186,6 +186,13 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
     c->query = q;
 }
 
+void query_take_watch_list(struct admin_connection *c, struct watch_list *watch)
+{
+    assert(!task_runs(&c->query->task) && c->query->query.watch.n == 0);
+    c->query->query.watch = *watch;
+    *watch = (struct watch_list){ 0 };
+}
+
 void query_begin_get(struct admin_answerer *a, struct admin_connection *c,
                      const struct live_get *get)
 {

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -34,6 +35,8 @@ int http_connection_open(struct http_connection **ret, int fd, struct tls *tls, 
     c->since_ns = now_ns;
     c->in_bytes = n < sizeof c->in ? n : sizeof c->in;
     memcpy(c->in, bytes, c->in_bytes);
+    if (n > c->in_bytes)
+        buffer_put(&c->upload.early, (const char *)bytes + c->in_bytes, n - c->in_bytes);
     http_request_init(&c->request);
     *ret = c;
     return 0;
@@ -44,6 +47,8 @@ void http_connection_give_back(struct http_connection *c)
     if (c->stream != NULL)
         c->stream->kind->close(c->stream);
     buffer_fini(&c->out);
+    buffer_fini(&c->upload.early);
+    buffer_fini(&c->upload.body);
     free(c);
 }
 
@@ -286,12 +291,92 @@ static void skip_input(struct http_connection *c)
                             (c->stream != NULL && !c->is_ended));
 }
 
+/* The request is not complete yet. Ends it if the client has closed, or its time is over. */
+static void wait_for_more(struct http_connection *c, uint64_t now_ns)
+{
+    c->broken |= c->eof;
+    if (c->broken || now_ns < c->since_ns + HTTP_REQUEST_MS_MAX * NS_PER_MS)
+        return;
+    if (c->tls != NULL && !tls_is_ready(c->tls)) /* nothing can be said to it */
+        c->broken = true;
+    else
+        http_refuse(c, 408, "the request was not complete within %u s", HTTP_REQUEST_MS_MAX / 1000);
+}
+
+static bool wants_body(const struct http_connection *c)
+{
+    return c->state == HTTP_READING && !c->upload.is_whole;
+}
+
+/* Adds input to the body, and refuses a request whose body cannot be taken. */
+static void take_body(struct http_connection *c, const void *input, size_t bytes)
+{
+    struct http_upload *u = &c->upload;
+    const uint64_t length = c->request.body == BODY_LENGTH ? c->request.body_bytes : 0;
+    enum chunks_read read = CHUNKS_MORE;
+    const uint8_t *data = input, *piece;
+    size_t n;
+
+    if (c->request.body == BODY_CHUNKED) {
+        while ((read = http_chunks_read(&u->chunks, &data, &bytes, &piece, &n)) == CHUNKS_DATA)
+            buffer_put(&u->body, piece, n);
+    } else {
+        buffer_put(&u->body, data, MIN(bytes, length - u->body.bytes));
+        read = u->body.bytes == length ? CHUNKS_DONE : CHUNKS_MORE;
+    }
+    if (MAX(length, u->body.bytes) > u->bytes_max)
+        http_refuse(c, 413, "the body has at most %zu bytes", u->bytes_max);
+    else if (read == CHUNKS_WRONG)
+        http_refuse(c, 400, "the chunks of the body cannot be read");
+    else if (u->body.failed || u->early.failed)
+        http_refuse(c, 503, "no memory for the body");
+    else
+        u->is_whole = read == CHUNKS_DONE;
+}
+
+static bool read_body(struct http_connection *c, uint64_t now_ns)
+{
+    char piece[HTTP_HEAD_BYTES_MAX];
+    size_t n;
+
+    while (wants_body(c) && (n = receive(c, piece, sizeof piece)) > 0)
+        take_body(c, piece, n);
+    if (wants_body(c))
+        wait_for_more(c, now_ns);
+    return c->upload.is_whole;
+}
+
+bool http_receive_body(struct http_connection *c, size_t bytes_max, uint64_t now_ns)
+{
+    struct http_upload *u = &c->upload;
+
+    if (u->bytes_max > 0)
+        return u->is_whole;
+    u->bytes_max = bytes_max;
+    take_body(c, c->in + c->request.head_bytes, c->in_bytes - c->request.head_bytes);
+    if (wants_body(c) && u->early.bytes > 0)
+        take_body(c, u->early.at, u->early.bytes);
+    buffer_fini(&u->early);
+    if (wants_body(c) && c->request.expects_continue)
+        put(c, HTTP_CONTINUE, strlen(HTTP_CONTINUE));
+    return read_body(c, now_ns);
+}
+
+struct http_text http_body(const struct http_connection *c)
+{
+    const struct http_upload *u = &c->upload;
+
+    return (struct http_text){ u->is_whole ? u->body.at ?: "" : NULL, u->body.bytes };
+}
+
 bool http_connection_read(struct http_connection *c, uint64_t now_ns)
 {
     if (c->state != HTTP_READING) {
         skip_input(c);
         return false;
     }
+    if (c->upload.bytes_max > 0)
+        return read_body(c, now_ns);
     for (;;) {
         size_t n;
 
@@ -311,13 +396,7 @@ bool http_connection_read(struct http_connection *c, uint64_t now_ns)
         if (n == 0)
             break;
     }
-    c->broken |= c->eof;
-    if (c->broken || now_ns < c->since_ns + HTTP_REQUEST_MS_MAX * NS_PER_MS)
-        return false;
-    if (c->tls != NULL && !tls_is_ready(c->tls)) /* nothing can be said to it */
-        c->broken = true;
-    else
-        http_refuse(c, 408, "the request was not complete within %u s", HTTP_REQUEST_MS_MAX / 1000);
+    wait_for_more(c, now_ns);
     return false;
 }
 

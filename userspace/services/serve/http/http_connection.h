@@ -6,7 +6,7 @@
  * made one after the other, when the client has read the last ones.
  *
  * Thread:  the server's.
- * Memory:  allocated with the connection, except for the output, which grows with the answer.
+ * Memory:  allocated with the connection, except for the request's body and the output.
  */
 #ifndef SLUICE_SERVE_HTTP_HTTP_CONNECTION_H
 #define SLUICE_SERVE_HTTP_HTTP_CONNECTION_H
@@ -15,6 +15,7 @@
 #include <stdio.h>
 
 #include "base/output/buffer.h"
+#include "net/http/http_chunks.h"
 #include "net/http/http_request.h"
 #include "net/tls/tls.h"
 #include "serve/http/http_serve.h"
@@ -25,7 +26,7 @@
 /* ... so that no piece, which is smaller than 1 MiB, exceeds this. */
 #define HTTP_OUT_BYTES_MAX (2u << 20)
 
-#define HTTP_REQUEST_MS_MAX 10000u /* the head is complete by then */
+#define HTTP_REQUEST_MS_MAX 10000u /* the request is complete by then */
 #define HTTP_OUTPUT_MS_MAX  30000u /* nothing was read for so long: closed, except subscriptions */
 #define HTTP_LINGER_MS_MAX  2000u  /* the client closes in that time */
 
@@ -55,6 +56,15 @@ enum http_state {
     HTTP_RESETTING, /* the answer is cut, and the kernel sends the last of it */
 };
 
+/* The body of a request. It is received only if the route asks for it. */
+struct http_upload {
+    size_t bytes_max;    /* 0: the route has not asked */
+    struct buffer early; /* what was handed over beyond the room of `in` */
+    struct buffer body;
+    struct http_chunks chunks;
+    bool is_whole;
+};
+
 struct http_connection {
     int fd;
     struct tls *tls; /* NULL: none */
@@ -72,6 +82,7 @@ struct http_connection {
     struct http_access access;
     struct http_stream *stream; /* NULL: the answer is whole, or there is none yet */
     struct http_request request;
+    struct http_upload upload;
     size_t in_bytes;
     struct buffer out; /* it is sent from out_at on */
     size_t out_at;
@@ -89,6 +100,11 @@ void http_connection_give_back(struct http_connection *c);
 /* Reads what has arrived. Returns true once the request's head is complete; it is in c->request
  * then. A request that is wrong is answered here. */
 bool http_connection_read(struct http_connection *c, uint64_t now_ns);
+/* After the head: asks for the body. Returns true if it is whole, and http_body() has it. Otherwise
+ * http_connection_read() returns true again when it is, or the request is refused here. */
+bool http_receive_body(struct http_connection *c, size_t bytes_max, uint64_t now_ns);
+/* Its `at` is NULL if no body was received. */
+struct http_text http_body(const struct http_connection *c);
 /* Makes the next piece of a stream, and sends as much as the socket takes. Returns false when the
  * connection is to be closed. */
 bool http_connection_work(struct http_connection *c, uint64_t now_ns);

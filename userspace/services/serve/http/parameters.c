@@ -37,6 +37,7 @@ enum group { NO_ROUTE, EVENTS, BARS, SUBSCRIBE = 4, GAPS = 8, LATEST = 16, BOOK 
 struct reading {
     const struct parameters_from *with;
     sluice_v1_QueryRequest request;
+    struct watch_list watch; /* only queries and /gaps collect one */
     struct gaps_parameters gaps;
     const char *from, *to, *as_of, *at, *zone, *after, *where, *conditions, *columns;
     const char *venue, *producer, *dir; /* only the command line has the last one */
@@ -109,15 +110,15 @@ static int take_type(void *reading, const char *parameter, const char *value)
     return 0;
 }
 
-static int take_symbol(void *reading, const char *name, const char *value)
+static int take_symbols_file(void *reading, const char *name, const char *value)
 {
     struct reading *r = reading;
-    sluice_v1_QueryRequest *q = &r->request;
+    const struct http_text body = r->with->body;
 
-    if (q->symbols_count == COUNT_OF(q->symbols))
-        return REFUSE_VALUE(r, "at most %zu symbols; where={\"symbol\":[...]} takes more",
-                            COUNT_OF(q->symbols));
-    return copy(r, name, q->symbols[q->symbols_count++], sizeof q->symbols[0], value);
+    _Static_assert(WATCH_LIST_ERROR_BYTES <= PARAMETERS_ERROR_BYTES, "the sentence fits");
+    if (strcmp(value, "body") != 0 || body.at == NULL)
+        return REFUSE_VALUE(r, "%s takes `body`, in a POST with one symbol on each line", name);
+    return watch_list_read(&r->watch, body.at, body.bytes, r->error) < 0 ? REFUSED : 0;
 }
 
 static int take_source(void *reading, const char *name, const char *value)
@@ -401,9 +402,9 @@ static int end_request(struct reading *r, uint64_t *ret_log_epoch)
     return e == 0 && wrong != NULL ? REFUSE(r->error, "%s", wrong) : e;
 }
 
-int parameters_query(sluice_v1_QueryRequest *ret, struct http_output *ret_output,
-                     const struct parameters_from *from, enum query_route route,
-                     char error[PARAMETERS_ERROR_BYTES])
+int parameters_query(sluice_v1_QueryRequest *ret, struct watch_list *ret_watch,
+                     struct http_output *ret_output, const struct parameters_from *from,
+                     enum query_route route, char error[PARAMETERS_ERROR_BYTES])
 {
     struct reading r = {
         .with = from, .format = from->accepted, .decimals = NO_DECIMALS, .error = error
@@ -422,6 +423,8 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct http_output *ret_output
         r.request.market = route == ROUTE_LATEST ? sluice_v1_QueryRequest_Market_LATEST
                                                  : sluice_v1_QueryRequest_Market_BOOK;
     e = take_all(&r, groups[route]) ?: put_output(&r, ret_output);
+    watch_list_end(&r.watch, &r.request);
+    *ret_watch = r.watch;
     e = e ?: end_request(&r, &ret_output->log_epoch);
     if (e < 0)
         return e;
@@ -458,6 +461,10 @@ int parameters_gaps(struct gaps_parameters *ret, const struct parameters_from *f
     struct reading r = { .with = from, .gaps.limit = PARAMETERS_LIMIT, .error = error };
     int e = take_all(&r, GAPS);
 
+    watch_list_end(&r.watch, &r.request);
+    if (e == 0 && r.watch.n > 0)
+        e = REFUSE(error, "at most %zu symbols", WATCH_LIST_SHORT_MAX);
+    watch_list_fini(&r.watch);
     *ret = r.gaps;
     ret->query = r.request;
     e = e ?: COPY(&r, "producer", ret->request.producer, r.producer)

@@ -14,6 +14,7 @@
 
 #include "event/event_json.h"
 #include "net/http/http_request.h"
+#include "net/watch_list.h"
 #include "proto/admin.pb.h"
 #include "proto/wire.pb.h"
 #include "table/export/export.h"
@@ -47,6 +48,7 @@ struct parameters_from {
     enum http_format accepted;
     bool expects_other_types;
     const struct admin_source *node; /* has the cluster's time zone; NULL: there is none */
+    struct http_text body;           /* of a POST */
 };
 
 /* How current the answer is, and how it is written. */
@@ -67,10 +69,11 @@ struct http_output {
 
 enum query_route { ROUTE_EVENTS, ROUTE_BARS, ROUTE_LATEST, ROUTE_BOOK };
 
-/* A type that is not known is taken for the name of an unknown type. */
-int parameters_query(sluice_v1_QueryRequest *ret, struct http_output *ret_output,
-                     const struct parameters_from *from, enum query_route route,
-                     char error[PARAMETERS_ERROR_BYTES]);
+/* A type that is not known is taken for the name of an unknown type. The caller owns *ret_watch,
+ * also after an error. */
+int parameters_query(sluice_v1_QueryRequest *ret, struct watch_list *ret_watch,
+                     struct http_output *ret_output, const struct parameters_from *from,
+                     enum query_route route, char error[PARAMETERS_ERROR_BYTES]);
 /* For one event, by its path. Parameters that are not known are ignored, as they always were. */
 int parameters_event(struct http_output *ret_output, struct http_text query,
                      char error[PARAMETERS_ERROR_BYTES]);

@@ -629,7 +629,8 @@ static void answer(struct http_answerer *a, struct http_connection *c, enum quer
                                           accepted(c),
                                           ask->expects_other_types != NULL &&
                                               ask->expects_other_types(ask->arg),
-                                          ask };
+                                          ask,
+                                          http_body(c) };
     struct query_stream *q = calloc(1, sizeof *q);
     char error[PARAMETERS_ERROR_BYTES];
 
@@ -637,21 +638,21 @@ static void answer(struct http_answerer *a, struct http_connection *c, enum quer
         http_refuse(c, 503, "no memory for the query");
         return;
     }
-    if (parameters_query(&q->query.request, &q->output, &from, route, error) < 0) {
+    if (parameters_query(&q->query.request, &q->query.watch, &q->output, &from, route, error) < 0) {
         http_refuse(c, 400, "%s", error);
-        free(q);
+        slice_free(&q->task);
         return;
     }
     /* Where nobody expects events of unknown types, such a name is a mistake. */
     if (q->query.request.other_types_count > 0 && !from.expects_other_types) {
         http_refuse(c, 400, "type takes " PARAMETERS_TYPES);
-        free(q);
+        slice_free(&q->task);
         return;
     }
     if (q->query.request.withdrawal != 0 &&
         !http_role_check(c, &admin_rows[ADMIN_QUERY_WITHDRAWN])) {
         http_refuse(c, c->access.status, "%s", c->access.error);
-        free(q);
+        slice_free(&q->task);
         return;
     }
     begin_stream(a, c, q);

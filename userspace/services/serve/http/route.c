@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/json/json_make.h"
 #include "event/event_json.h"
+#include "net/http/http_query.h"
 #include "serve/cluster/state.h"
 #include "serve/health/view_request.h"
 #include "serve/http/audit_answer.h"
@@ -366,8 +367,13 @@ void http_route(struct http_answerer *a, struct http_connection *c)
     static const char for_sdk[] = "{\"__type\":\"ServiceUnavailable\",\"message\":\"" NOT_YET "\"}";
     const struct http_serve_config *config = a->config;
     const struct route *route = find_route(c->request.path);
+    /* Only this parameter tells a query from a producer that has a wrong path. */
+    const bool has_list = route != NULL && route->row == ADMIN_QUERY &&
+                          c->request.method == METHOD_POST &&
+                          http_query_has(c->request.query, WATCH_LIST_PARAMETER);
 
-    if (route != NULL && route->row != OPEN && config->authorize != NULL) {
+    /* A request with a body comes here a second time. */
+    if (route != NULL && route->row != OPEN && config->authorize != NULL && !c->upload.is_whole) {
         config->authorize(config->authorize_arg, &c->request, c->fd, c->tls, &c->access);
         check_access(c, route);
     }
@@ -383,10 +389,10 @@ void http_route(struct http_answerer *a, struct http_connection *c)
         route->answer(a, c);
     else if (c->access.status != 0)
         http_refuse(c, c->access.status, "%s", c->access.error);
-    else if (c->request.method != METHOD_GET && !c->is_head)
+    else if (c->request.method != METHOD_GET && !c->is_head && !has_list)
         http_refuse(c, 405, "this path is only for GET and HEAD");
     else if (route->is_stream && a->readers >= config->readers_max)
         http_refuse(c, 503, HTTP_READERS_REACHED);
-    else
+    else if (!has_list || http_receive_body(c, WATCH_LIST_BYTES_MAX, a->now_ns))
         route->answer(a, c);
 }
