@@ -8,7 +8,7 @@
 # said, and is no failure: how fast a machine is depends on the machine.
 # SLUICE_BENCH_DIR: where the log is written (default /tmp). SLUICE_BENCHES: the benches to run, by name.
 # SLUICE_BENCH_ARGUMENTS: words for each of them. SLUICE_BENCH_TARGETS=measured omits targets without a figure.
-# SLUICE_TICKS: a CSV file of real ticks, for the benches of packs and the table (tests/lib/ticks.h).
+# SLUICE_TICKS: a CSV file of real ticks, for the benches of packs, the table and the questions (tests/lib/ticks.h).
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
 build=${1:-build/release}
@@ -52,6 +52,7 @@ benches() {
   echo export
   echo dataframes
   echo market
+  echo questions
   echo memory
   echo withdraw
   echo age
@@ -136,6 +137,12 @@ for tier in "" _packed; do
   target latest_ms_p50$tier at-most 20
   target book_ms_max$tier at-most 50
   target with_quote_duckdb_by_sluice$tier at-least 1
+done
+for state in new packed; do
+  questions=questions_generated_2000_files_${state}_command
+  target ${questions}_mean_of_10 at-least 1.5
+  target ${questions}_worst_of_10 at-least 0.5
+  for format in parquet csv json; do target ${questions}_${format}_ratio at-least 0.7; done
 done
 target parquet_bytes_real at-most 22
 for ticks in real generated; do target parquet_events_per_s_$ticks at-least 500000; done
