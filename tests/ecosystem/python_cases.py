@@ -18,6 +18,7 @@ import time
 import traceback
 import warnings
 from decimal import Decimal, getcontext
+from unittest import mock
 
 import numpy as np
 import pandas as pd
@@ -26,10 +27,16 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 import sluice
+import varied_events
+from sluice import _columns, _protobuf as pb
 
 NOW = (time.time_ns() // 10 ** 9 // 3600 - 1) * 3600 * 10 ** 9
 warnings.simplefilter("error")
 getcontext().prec = 76
+ENGINES = [pa.table]
+if not pl.__version__.startswith("1.2."):  # the oldest Polars reads no streams, and has no DuckDB beside it
+    import duckdb
+    ENGINES += [pl.DataFrame, lambda answer: duckdb.sql("select * from answer").to_arrow_table()]
 
 
 @contextlib.contextmanager
@@ -533,6 +540,180 @@ def other_nodes():
         sluice.Client(node(limit)).query().to_arrow()
     with raises(sluice.StaleWarning, "5.0 s behind"):
         sluice.Client(node(good)).query(barrier=False).to_arrow()
+
+
+def engines():
+    """Engines read an Answer itself, and compute the right value or fail."""
+    n = 100_000
+    client.send(trades(n), source="engines")
+    answer = client.query(source="engines", type="trade")
+    whole, wanted = answer.to_arrow(), sum(Decimal(18700 + i % 100) / 100 * (1 + i % 7) for i in range(n))
+    assert pa.table(answer).drop_columns("risk").equals(whole.drop_columns("risk"))
+    assert pa.RecordBatchReader.from_stream(answer).read_next_batch().num_rows < n
+    assert pa.table(client.query(source="none", type="trade")).schema == whole.schema
+    assert pa.table(client.bars("AAPL", "1h", source="engines", vwap=True))["vwap"].to_pylist() == [
+        round(wanted / sum(1 + i % 7 for i in range(n)), 18)]
+    client.send(trades(n // 4).assign(price=["187.5"] * (n // 4 - 1) + ["0.0000000015"]), source="fine")
+    fine, with_decimals = client.query(source="fine", type="trade"), {}
+    for decimals, last in (18, "0.0000000015"), (9, "0.000000002"):
+        with_decimals[decimals] = client.query(source="fine", type="trade", decimals=decimals)
+        assert pa.table(with_decimals[decimals])["price"][-1].as_py() == Decimal(last)
+    for read in ENGINES:
+        assert len(read(answer)) == n
+        with raises(Exception, "price has a number with more than 9 decimals.*decimals=18"):
+            read(fine)
+        with raises(Exception, "scan.max"):
+            read(client.query(source="engines", scan_max=90_000, order="log"))
+    with raises(sluice.RequestError, "prize"):
+        pa.table(client.query(columns=["prize"]))
+    if len(ENGINES) > 1:
+        assert pl.DataFrame(answer).select((pl.col("price") * pl.col("size")).sum()).item() == wanted
+        assert duckdb.sql("select sum(price * size) from answer").fetchall() == [(wanted,)]
+        assert duckdb.sql("select count(*) from answer a join answer b on a.id = b.id and a.size = 1").fetchall() == [
+            (len(range(0, n, 7)),)]
+        with raises(duckdb.Error, "Overflow"):
+            duckdb.from_arrow(with_decimals[18]).sum("price * size").fetchall()
+
+
+def engines_and_bad_nodes():
+    """An engine fails on an answer that breaks off, shows its warnings, and hangs up when it has read enough."""
+    batch, stream = pa.record_batch([np.arange(10_000)], ["n"]), pa.BufferOutputStream()
+    with pa.ipc.new_stream(stream, batch.schema) as writer:
+        writer.write(batch)
+    whole, asked, ended = stream.getvalue().to_pybytes(), [], threading.Semaphore(0)
+
+    def answer_of(headers, body, endless=b""):
+        def serve():
+            while True:
+                with contextlib.suppress(ConnectionError), server.accept()[0] as connection:
+                    asked.append(connection.recv(9999))
+                    connection.sendall(b"HTTP/1.0 200 OK\r\n%s\r\n" % headers + body)
+                    while endless:
+                        connection.sendall(endless)
+                if endless:
+                    ended.release()
+        server = socket.create_server(("127.0.0.1", 0))
+        threading.Thread(target=serve, daemon=True).start()
+        return sluice.Client("http://127.0.0.1:%d" % server.getsockname()[1]).query()
+    cut = answer_of(b"", whole[:-8])  # lacks only the mark of its end
+    for read in ENGINES:
+        with raises(Exception, "broke off after 10,000 rows"):
+            read(cut)
+        doubtful = answer_of(b"Sluice-Gaps: 3\r\nSluice-Warnings: withdrawn\r\n", whole)
+        for _ in range(2):
+            with warnings.catch_warnings(record=True) as caught:
+                warnings.simplefilter("always")
+                assert len(read(doubtful)) == 10_000
+            assert all(any(words in str(w.message) for w in caught) for words in ("3 gaps", "withdrawn"))
+    reader = pa.RecordBatchReader.from_stream(cut)
+    for _ in range(2):
+        with raises(pa.ArrowException, "the answer"):
+            reader.read_all()
+    endless = answer_of(b"", whole[:-8], batch.serialize().to_pybytes())
+    with pa.RecordBatchReader.from_stream(endless) as reader:
+        assert reader.read_next_batch().equals(batch)
+    assert ended.acquire(timeout=60)
+    if len(ENGINES) > 1:
+        asked.clear()
+        with duckdb.connect() as db:
+            assert db.sql("select n from endless limit 2").fetchall() == [(0,), (1,)]
+        assert ended.acquire(timeout=60) and len(asked) == 1
+
+
+def tables_like_queries():
+    """A subscription's tables equal the answer to a query, in batches of any size."""
+    for source, decimals in ("tables", 9), ("tables-fine", 18):
+        n = client.send(itertools.chain(varied_events.as_dicts(900, source, decimals), varied_events.as_bytes(source)))
+        answer = client.query(source=source, as_sent=True, order="log")
+
+        def tables(size):
+            return list(client.subscribe(where={"source": [source]}, start="first", end="now").tables(size, 60))
+        batch, = tables(10_000)
+        got, wanted = batch.to_arrow(), answer.to_arrow()
+        got.validate(full=True)
+        assert got.schema == wanted.schema and len(batch) == n.accepted and batch.shares is None
+        names = [name for name in wanted.column_names if name != "risk"]  # only queries score every event
+        for name in names:
+            assert got[name].equals(wanted[name]), (name, next(
+                pair for pair in zip(got[name].to_pylist(), wanted[name].to_pylist()) if pair[0] != pair[1]))
+            assert wanted[name].null_count < len(wanted), name
+        assert pa.table(batch).equals(got) and batch.to_arrow(["raw", "time"]).equals(got.select(["raw", "time"]))
+        for size in 13, 301:
+            assert [row for part in tables(size) for row in part.to_arrow(names).to_pylist()] == wanted.select(
+                names).to_pylist()
+        assert batch.to_polars(names).equals(answer.to_polars().drop("risk"))
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore", sluice.PrecisionWarning)
+            assert batch.to_arrow(names, exact=False).equals(answer.to_arrow(exact=False).select(names))
+            flat = [name for name in names if name not in ("bids", "asks")]
+            pd.testing.assert_frame_equal(batch.to_pandas(flat), answer.to_pandas()[flat])
+    with raises(sluice.RequestError, "columns must be some of these"):
+        batch.to_arrow(["prize"])
+
+
+def damaged_events():
+    """Damaged events raise ValueError, or give the same valid rows alone as they do in a large batch."""
+    outcomes = set()
+
+    def rows(events):
+        batch = _columns.to_batch([pb.repeated(pb.fields_with_repeated(b"".join(
+            pb.message(1, event) for event in events)))], {}, None)
+        batch.validate(full=True)
+        return batch
+    client.send(varied_events.as_dicts(150, "damaged", 18))
+    for event in stored("damaged"):
+        data = bytearray(event.raw)
+        data[random.randrange(len(data))] ^= 1 << random.randrange(8)
+        try:
+            alone = rows([bytes(data)])
+        except ValueError as e:
+            assert type(e) is ValueError, e
+            with raises(ValueError, "an event"):
+                rows([bytes(data)] * 60)
+            outcomes.add("refused")
+        else:
+            assert rows([bytes(data)] * 60)[59:].equals(alone), data
+            outcomes.add("read")
+    assert outcomes == {"refused", "read"}
+    pairs = [pb.message(10, pb.text(1, key) + pb.text(2, value)) for key, value in zip("aba", ("1", b"\xff", ""))]
+    assert rows([b"\x08\x40" + b"".join(pairs)])["attributes"].to_pylist() == [[("b", "\ufffd"), ("a", "")]]
+
+
+def tables_like_batches():
+    """Tables have the positions, commits and shares of lists, and decode no more than a few events of each frame."""
+    client.send(trades(5000).assign(symbol=list("ABCDE") * 1000), source="commits")
+    events = stored("commits")
+    ids = [event.ingestion_id for event in events]
+
+    def subscribe(name=None, **more):
+        return client.subscribe(name, {"source": ["commits"]}, **{"start": "first"} | more)
+
+    def ids_of(batches):
+        return [cell for batch in batches for cell in batch.to_arrow("ingestion_id")[0].to_pylist()]
+    with mock.patch.object(sluice._decode, "read_usual", wraps=sluice._decode.read_usual) as decoded:
+        tables = list(subscribe(end="now").tables(700, 60))
+    assert 0 < decoded.call_count < 100 and ids_of(tables) == ids
+    assert [(len(t), t.position) for t in tables] == [
+        (len(b), b.position) for b in subscribe(end="now").batches(700, 60)]
+    with contextlib.closing(iter(subscribe("commits").tables(700, 60))) as loop:
+        next(loop).commit()
+        next(loop)
+    assert ids_of(subscribe("commits", end="now", after=tables[1].position, start=None).tables()) == ids[1400:]
+
+    async def in_group(rows, commits):
+        got, subscription = [], subscribe("table-group", group=True)
+        async for batch in subscription.tables(1000):
+            assert batch.generation
+            got += zip(ids_of([batch]), batch.shares, strict=True)
+            if len(got) == rows:
+                subscription.close()
+            if commits:
+                batch.commit()
+        return got
+    shares = [(e.ingestion_id, e.share) for e in itertools.islice(subscribe("list-group", group=True), 5000)]
+    assert asyncio.run(in_group(5000, False)) == asyncio.run(in_group(5000, True)) == shares
+    client.send(trades(1, 5000), source="commits")
+    assert asyncio.run(in_group(1, True))[0][0] == stored("commits")[-1].ingestion_id
 
 
 def own_writes():

@@ -79,7 +79,9 @@ def test_git_url():
 @pytest.mark.parametrize("case", ["kinds_of_tables", "columns_agree_with_rows", "bad_frames", "large_file",
                                   "round_trip", "numbers", "questions", "cut_answers", "awkward_frames", "other_nodes",
                                   "layouts", "like_the_command", "own_columns", "quiet_streams", "exact_arithmetic",
-                                  "replaced_frames", "async_tables", "doubtful_frames"])
+                                  "replaced_frames", "async_tables", "doubtful_frames", "engines",
+                                  "engines_and_bad_nodes", "tables_like_queries", "tables_like_batches",
+                                  "damaged_events"])
 @pytest.mark.parametrize("age", AGES)
 def test_case(age, case):
     analysts[age].run(case)
@@ -96,14 +98,16 @@ def test_oldest_is_what_the_wheel_allows():
 
 
 def test_examples():
-    """the example of send/dataframes.md, and the notebook, run as they are written, but for the ports"""
+    """the examples of send/dataframes.md, and the notebook, run as they are written, but for the ports"""
     def printed(program):
         assert program.count('"localhost"') == 1
         return run(PYTHON, "-c", program.replace('"localhost"', '"127.0.0.1:%d,http://%s"' % (node.port, http)))
     http = "127.0.0.1:%d" % free_port()
     with Node("examples", http__listen=http) as node:
-        manual = blocks(pathlib.Path(ROOT, "docs/send/dataframes.md").read_text(), "python")[0]
-        assert printed(manual).count("+00:00 AAPL 187.5\n") == 1
+        manual = pathlib.Path(ROOT, "docs/send/dataframes.md").read_text()
+        first, *others = [program for program in blocks(manual, "python") if program.startswith("import ")]
+        assert printed(first).count("+00:00 AAPL 187.5\n") == 1
+        assert len(others) == 2 and [printed(program) for program in others] == blocks(manual, "text")[1:]
         notebook = pathlib.Path(ROOT, "deploy/examples/python/spreads.py").read_text()
         for result in "accepted=20000, duplicates=0", "accepted=0, duplicates=20000":
             assert re.search(result + r".*\n20000 quotes; the spread is 9\.\d cents .*, 2\.\d", printed(notebook))

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import sluice
-from sluice import _subscription
+from sluice import _protobuf as pb, _subscription
 from sluice_node import WAIT_S, ev, varint, wire
 
 
@@ -48,6 +48,20 @@ def node(monkeypatch: pytest.MonkeyPatch) -> Iterator[ScriptedNode]:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.settimeout(WAIT_S)
         yield ScriptedNode(listener)
+
+
+def test_events_that_stay_together_are_those_of_the_frame() -> None:
+    """In any order of the fields, with lengths of one to three bytes, and in a frame that is cut off anywhere."""
+    values = [b"", b"a" * 127, b"b" * 128, b"c" * 16383, b"d" * 16384, b"e"]
+    for at in range(len(values) + 1):
+        parts = [pb.message(1, value) for value in values]
+        frame = b"".join([*parts[:at], pb.text(2, "1-2-0"), *parts[at:]])
+        found = pb.fields_with_repeated(frame)
+        assert found[1:] == [(2, b"1-2-0")] and list(pb.repeated(found)) == values
+        assert list(pb.repeated(found)[2:9][1:]) == values[3:] and pb.repeated(found)[-1] == b"e"
+    for size in range(1, len(parts[2])):
+        with pytest.raises(ValueError, match="cut off"):
+            pb.fields_with_repeated(parts[1] + parts[2][:size])
 
 
 @pytest.mark.parametrize("in_batches", [False, True])

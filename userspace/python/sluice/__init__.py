@@ -11,7 +11,7 @@ The manual is docs/send/python.md.
 import pkgutil
 
 from ._answer import Answer
-from ._batches import Batch
+from ._batches import Batch, TableBatch
 from ._client import Client
 from ._errors import (AccessError, BarWarning, CutWarning, DataError, DateWarning, Error, GapWarning, HiddenRowsWarning,
                       IncompleteError, InUseError, LoadRange, PrecisionWarning, Refusal, RefusedError, RequestError,
@@ -20,7 +20,7 @@ from ._errors import (AccessError, BarWarning, CutWarning, DataError, DateWarnin
 from ._event import Event, Level
 from ._group import Assignment, GrantedShare
 from ._producer import Producer
-from ._subscription import Batches, Subscription
+from ._subscription import Batches, Subscription, TableBatches
 from ._withdrawal import Span, Withdrawal
 
 __version__ = "0.9.0"
@@ -28,7 +28,8 @@ __all__ = ["AccessError", "Answer", "Assignment", "BarWarning", "Batch", "Batche
            "DateWarning", "Error", "Event", "GapWarning", "GrantedShare", "HiddenRowsWarning", "InUseError",
            "IncompleteError", "Level", "LoadRange", "PrecisionWarning", "Producer", "Refusal", "RefusedError",
            "RequestError", "RetentionError", "RollbackError", "SendResult", "Span", "StaleWarning", "Subscription",
-           "TLSError", "UnavailableError", "UpgradeError", "WindowFullError", "Withdrawal", "WithdrawalError"]
+           "TLSError", "TableBatch", "TableBatches", "UnavailableError", "UpgradeError", "WindowFullError",
+           "Withdrawal", "WithdrawalError"]
 
 # protoc writes a program's own classes to sluice.v1, which this package must not hide.
 __path__ = pkgutil.extend_path(__path__, __name__)

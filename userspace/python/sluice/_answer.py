@@ -60,7 +60,10 @@ class Answer:
 
     With `exact`, prices and sizes are decimals. Without it, they are the nearest floats. The node is asked for 18
     decimals, which hold every number, unless the query has `decimals=`.
+
+    DuckDB, Polars, pyarrow and other engines read an Answer itself as a stream, whose numbers have 9 decimals.
     """
+    _stream_schema: Any = None  # once an engine has asked for it
 
     def __init__(self, cluster: Cluster, path: str, parameters: list[tuple[str, str]], progress: bool | None,
                  times: str | None = None) -> None:
@@ -116,6 +119,27 @@ class Answer:
     def iter_polars(self, *, exact: bool = True) -> Iterator["polars.DataFrame"]:
         require("iter_polars()", "pyarrow", "numpy", "polars")
         return map(as_polars, self.iter_arrow(exact=exact))
+
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        """Asks the cluster at once, so that errors and warnings of the request reach the caller as they are.
+
+        Any thread may read the stream. Releasing it frees the generator of the batches, which closes the connection.
+        """
+        return self._stream().__arrow_c_stream__(requested_schema)
+
+    def __arrow_c_schema__(self) -> object:
+        """Without this, DuckDB begins the query twice for each statement only to see the columns."""
+        schema: Any = self._stream().schema if self._stream_schema is None else self._stream_schema
+        return schema.__arrow_c_schema__()
+
+    def _stream(self) -> Any:
+        require("reading an Answer as a stream", "pyarrow", "numpy")
+        import pyarrow
+
+        from . import _tables
+        batches = map(_tables.for_stream, self._batches(True)) if self._chooses_decimals else self._batches(True)
+        self._stream_schema = next(batches).schema
+        return pyarrow.RecordBatchReader.from_batches(self._stream_schema, StaysFailed(batches))
 
     def _batches(self, exact: bool) -> Iterator[Any]:
         """The first batch is empty, so that an answer without rows has its columns, too."""
@@ -231,6 +255,24 @@ def cluster_zone(cluster: Cluster, time: str) -> str:
     if not settings["time.zone"]:
         raise RequestError(f"{refusal}, or choose the cluster's zone with `sluice config set time.zone ZONE`")
     return str(settings["time.zone"])
+
+
+class StaysFailed(Iterator[Any]):
+    """Keeps failing after an error. A generator would end normally for the next thread that asks."""
+
+    def __init__(self, batches: Iterator[Any]) -> None:
+        self.batches: Iterator[Any] | None = batches
+
+    def __next__(self) -> Any:
+        if self.batches is None:
+            raise IncompleteError("the answer has ended with an error")
+        try:
+            return next(self.batches)
+        except StopIteration:
+            raise
+        except BaseException:
+            self.batches = None
+            raise
 
 
 class Body:

@@ -1,10 +1,20 @@
 """The batches of a subscription, and the record of which ones the program has committed."""
+import collections
+import functools
+import itertools
 import threading
-from collections.abc import Callable, Iterable
-from typing import NamedTuple
+from collections.abc import Callable, Iterable, Sequence
+from typing import TYPE_CHECKING, NamedTuple
 
-from ._errors import RequestError, RetentionError, RollbackError, with_epoch
+from ._answer import as_pandas, as_polars
+from ._decode import Undecoded
+from ._errors import RequestError, RetentionError, RollbackError, require, with_epoch
 from ._event import Event
+
+if TYPE_CHECKING:
+    import pandas
+    import polars
+    import pyarrow
 
 RECORD_END = 2047  # the slot of a position after all events of its record
 
@@ -26,9 +36,70 @@ class Position(NamedTuple):
         return self._replace(text=f"{epoch}-{index}-{slot - 1}" if slot else f"{epoch}-{index - 1}-{RECORD_END}")
 
 
-class Batch(list[Event]):
-    """A list of events in the order of the log. `position` follows the last event, and includes the epoch."""
+class Run(NamedTuple):
+    """Events of one frame, the epoch in which they were read, and when they stop waiting for further ones."""
+    events: Sequence[Event]
+    epoch: int = 0
+    due: float = 0.0
+
+
+class Buffer:
+    """The events that a loop has received and not delivered. They stay in runs, so that none has to be decoded."""
+
+    def __init__(self) -> None:
+        self.runs: collections.deque[Run] = collections.deque()  # none is empty
+        self.taken = 0  # of the first run's events
+        self.events = 0
+
+    def __len__(self) -> int:
+        return self.events
+
+    def append(self, run: Run) -> None:
+        if run.events:
+            self.runs.append(run)
+            self.events += len(run.events)
+
+    def clear(self) -> None:
+        self.runs.clear()
+        self.taken = self.events = 0
+
+    def first(self) -> Event:
+        return self.runs[0].events[self.taken]
+
+    def drop(self, n: int) -> None:
+        """Removes events of the first run."""
+        self.taken += n
+        self.events -= n
+        if self.taken == len(self.runs[0].events):
+            self.runs.popleft()
+            self.taken = 0
+
+    def take(self, most: int) -> list[Run]:
+        runs = []
+        while self.runs and most:
+            events = self.runs[0].events[self.taken:self.taken + most]
+            runs.append(self.runs[0]._replace(events=events))
+            self.drop(len(events))
+            most -= len(events)
+        return runs
+
+
+class Committable:
+    """What both kinds of batches have."""
     generation = ""  # in a group: that of the batch's assignment
+    position: str
+    _commit: Callable[[], None]
+
+    def commit(self) -> None:
+        """Marks this batch and all earlier ones as processed. Any thread may call it while the loop runs.
+
+        The call does not wait for the cluster, which stores positions about once a second.
+        """
+        self._commit()
+
+
+class Batch(list[Event], Committable):
+    """A list of events in the order of the log. `position` follows the last event, and includes the epoch."""
 
     def __init__(self, events: Iterable[Event], position: str, commit: Callable[[], None]) -> None:
         super().__init__(events)
@@ -37,12 +108,46 @@ class Batch(list[Event]):
     def __reduce__(self) -> tuple[object, ...]:
         return list, (list(self),)  # another process gets the events, but cannot commit
 
-    def commit(self) -> None:
-        """Marks this batch and all earlier ones as processed. Any thread may call it while the loop runs.
 
-        The call does not wait for the cluster, which stores positions about once a second.
-        """
-        self._commit()
+class TableBatch(Committable):
+    """Events in the order of the log, as a table. `position`, `generation` and commit() are those of a Batch.
+
+    The methods give the columns and types of a query's Answer, or only the named `columns`.
+    """
+
+    def __init__(self, parts: list[Undecoded], position: str, commit: Callable[[], None]) -> None:
+        self._parts, self.position, self._commit = parts, position, commit
+
+    def __len__(self) -> int:
+        return sum(map(len, self._parts))
+
+    def __repr__(self) -> str:
+        return f"<sluice.TableBatch of {len(self)} events: call to_pandas(), to_polars() or to_arrow()>"
+
+    @property
+    def shares(self) -> list[int] | None:
+        """The share of each row, if a member of a group has received the batch."""
+        return list(b"".join(part.shares for part in self._parts)) or None
+
+    def to_arrow(self, columns: Iterable[str] | None = None, *, exact: bool = True) -> "pyarrow.Table":
+        import pyarrow
+
+        from . import _columns, _tables
+        names = columns.split(",") if isinstance(columns, str) else None if columns is None else list(columns)
+        batch = _columns.to_batch([part.serialized for part in self._parts], self._parts[-1].own_types, names)
+        table = pyarrow.Table.from_batches([batch if exact else _tables.with_floats(batch)])
+        return _tables.with_nine_decimals(table) if exact else table
+
+    def to_pandas(self, columns: Iterable[str] | None = None, *, exact: bool = False) -> "pandas.DataFrame":
+        require("to_pandas()", "pandas")
+        return as_pandas(self.to_arrow(columns, exact=exact))
+
+    def to_polars(self, columns: Iterable[str] | None = None, *, exact: bool = True) -> "polars.DataFrame":
+        require("to_polars()", "polars")
+        return as_polars(self.to_arrow(columns, exact=exact))
+
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        return self.to_arrow().__arrow_c_stream__(requested_schema)
 
 
 class Commits:
@@ -63,11 +168,14 @@ class Commits:
         self.committed = position
         self.on_move(position)
 
-    def deliver(self, events: list[Event], position: Position) -> Batch:
+    def deliver(self, runs: list[Run], position: Position) -> Batch | TableBatch:
         with self.lock:
             number = self.batches = self.batches + 1
             self.delivered, self.has_uncommitted = position, True
-        return Batch(events, str(position), lambda: self.commit(number, position))
+        commit = functools.partial(self.commit, number, position)
+        if undecoded := [run.events for run in runs if isinstance(run.events, Undecoded)]:
+            return TableBatch(undecoded, str(position), commit)
+        return Batch(itertools.chain.from_iterable(run.events for run in runs), str(position), commit)
 
     def commit(self, number: int, position: Position) -> None:
         with self.lock:

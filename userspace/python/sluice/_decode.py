@@ -5,7 +5,7 @@ takes that general path.
 """
 import re
 import struct
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from decimal import Context, Decimal
 from typing import Any
 
@@ -163,4 +163,29 @@ def read_events(serialized: Iterable[bytes], own_types: Mapping[int, str]) -> li
             events.append(read_usual(data))
         except (ValueError, LookupError, struct.error):
             events.append(read_event(data, own_types))
+    return events
+
+
+class Undecoded(Sequence[Event]):
+    """The events of a frame that are to become columns. Only an event that is asked for by its index is decoded."""
+
+    def __init__(self, serialized: pb.Repeated, own_types: Mapping[int, str], shares: bytes) -> None:
+        self.serialized, self.own_types, self.shares = serialized, own_types, shares
+
+    def __len__(self) -> int:
+        return len(self.serialized)
+
+    def __getitem__(self, index: Any) -> Any:
+        if isinstance(index, slice):
+            return Undecoded(self.serialized[index], self.own_types, self.shares[index])
+        return read_events([self.serialized[index]], self.own_types)[0]
+
+
+def events_of_frame(serialized: Sequence[bytes], own_types: Mapping[int, str], shares: bytes = b"") -> Sequence[Event]:
+    """Only the frames of a group have `shares`."""
+    if isinstance(serialized, pb.Repeated):
+        return Undecoded(serialized, own_types, shares)
+    events = read_events(serialized, own_types)
+    for event, share in zip(events, shares):
+        event._share = share
     return events

@@ -219,16 +219,21 @@ def read_detail(data: bytes, detail: Detail, out: dict[str, Any], own_trade_fiel
         out[name] = value
 
 
+def type_name(number: int, own_types: Mapping[int, str]) -> str:
+    """A built-in type gets an underscore if a type of the user's has its name."""
+    if number in TYPE_NAMES:
+        return "_" * (TYPE_NAMES[number] in own_types.values()) + TYPE_NAMES[number]
+    return own_types.get(number) or str(number)
+
+
 def read_event(data: bytes, own_types: Mapping[int, str]) -> Event:
     fields = pb.fields(data)
     top = dict(fields)
     number, ident = top[1], top.get(3, b"").decode(errors="surrogateescape")
-    name = TYPE_NAMES.get(number) or own_types.get(number) or str(number)
-    out = {"type": name, "source": top[2].decode(), "time_ns": top[4], "symbol": top.get(5, b"").decode() or None,
+    out = {"type": type_name(number, own_types), "source": top[2].decode(), "time_ns": top[4],
+           "symbol": top.get(5, b"").decode() or None,
            "id": ident if READABLE_ID.fullmatch(ident) else "hex:" + top[3].hex()}
-    detail = DETAILS[name] if number in TYPE_NAMES else CUSTOM
-    if number in TYPE_NAMES and name in own_types.values():
-        out["type"] = "_" + name
+    detail = DETAILS[TYPE_NAMES[number]] if number in TYPE_NAMES else CUSTOM
     added = dict(pb.fields(top.get(15, b"")))
     if detail.field in top:
         read_detail(top[detail.field], detail, out, bool(added.get(9)))

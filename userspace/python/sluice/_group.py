@@ -13,12 +13,12 @@ import socket
 import threading
 import time
 import warnings
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple, TypeVar
 
 from . import _protobuf as pb
-from ._batches import Batch, Commits, Position
-from ._decode import read_events
+from ._batches import Batch, Buffer, Commits, Position, Run, TableBatch
+from ._decode import events_of_frame
 from ._errors import AccessError, Error, GapWarning, RetentionError, TLSError
 from ._event import Event
 from ._log import log
@@ -62,7 +62,7 @@ class Membership(NamedTuple):
 
 class Frame(NamedTuple):
     """The message Events of wire.proto."""
-    events: list[bytes]
+    events: Sequence[bytes]
     shares: bytes
     position: Position
     warning: str
@@ -79,7 +79,7 @@ class Frame(NamedTuple):
 def read_frame(fields: list[tuple[int, Any]]) -> Frame:
     top, assignment, missed = dict(fields), None, None
     try:
-        events, shares = [data for field, data in fields if field == 1], top.get(9, b"")
+        events, shares = pb.repeated(fields), top.get(9, b"")
         if len(events) != len(shares):
             raise ValueError
         position = Position(top.get(2, b"").decode(), top.get(4, 0))
@@ -138,7 +138,7 @@ class Member(Loop[T]):
         self.lock = threading.Lock()
         self.types: dict[int, str] = {}
         self.inbox: collections.deque[Frame] = collections.deque()
-        self.buffer: collections.deque[Event] = collections.deque()
+        self.buffer = Buffer()
         self.due = 0.0  # when the buffer stops waiting for further events
         self.received = Position()  # after the buffer's events
         self.assignment: Assignment | None = None  # between on_assign and on_revoke; None for a spare
@@ -302,10 +302,7 @@ class Member(Loop[T]):
         self.try_acknowledge()
         if not self.buffer:
             self.due = time.monotonic() + self.wait_s
-        events = read_events(frame.events, self.types)
-        for event, share in zip(events, frame.shares):
-            event._share = share
-        self.buffer.extend(events)
+        self.buffer.append(Run(events_of_frame(frame.events, self.types, frame.shares)))
 
     def assign(self, assignment: Assignment, warning: str) -> Iterator[Callback]:
         """Nothing can be committed before on_assign has returned, because a commit clears the flag `rollback`."""
@@ -358,11 +355,11 @@ class Member(Loop[T]):
             raise self.error
 
 
-class BatchMember(Member[Batch]):
-    def hand_over(self) -> Iterator[Batch]:
-        events = [self.buffer.popleft() for _ in range(min(self.size, len(self.buffer)))]
+class BatchMember(Member[Batch | TableBatch]):
+    def hand_over(self) -> Iterator[Batch | TableBatch]:
+        taken = self.buffer.take(self.size)
         self.due = time.monotonic() + self.wait_s  # any further events are from the frame that has just filled it
-        batch = self.commits.deliver(events, position_of(events[-1], self.received.epoch))
+        batch = self.commits.deliver(taken, position_of(taken[-1].events[-1], self.received.epoch))
         batch.generation = self.commits.generation
         yield batch
 
@@ -374,8 +371,10 @@ class EventMember(Member[Event]):
     def hand_over(self) -> Iterator[Event]:
         until = time.monotonic() + ACK_S
         while self.buffer and not self.of._is_closed and time.monotonic() < until:
-            yield self.buffer[0]
-            self.done = self.buffer.popleft()
+            event = self.buffer.first()
+            yield event
+            self.done = event
+            self.buffer.drop(1)
 
     def commit_done(self) -> None:
         done, self.done = self.done, None

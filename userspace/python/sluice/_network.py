@@ -381,13 +381,14 @@ class Connection:
                 return error_of(dict(pb.fields(body[3])), is_hello=False)
         return None
 
-    def receive(self, field: int, seconds: float) -> list[tuple[int, Any]] | None:
+    def receive(self, field: int, seconds: float,
+                read: Callable[[bytes], list[tuple[int, Any]]] = pb.fields) -> list[tuple[int, Any]] | None:
         """The fields of the next ServerFrame of this kind, or None if the node was silent for so long."""
         try:
             while (frame := self.frame(seconds)) is not None:
                 body = dict(pb.fields(frame))
                 if field in body:
-                    return pb.fields(body[field])
+                    return read(body[field])
                 if 3 in body:
                     raise error_of(dict(pb.fields(body[3])), is_hello=field == 1)
         except (Error, OSError):

@@ -2,6 +2,8 @@
 
 Writers leave out a field that has its default value. Readers raise ValueError for bytes that are no message.
 """
+import array
+from collections.abc import Sequence
 from typing import Any
 
 _BYTES = [bytes([n]) for n in range(256)]
@@ -88,3 +90,49 @@ def fields(data: bytes) -> list[tuple[int, Any]]:
     if at > end:
         raise ValueError("a message is cut off")
     return out
+
+
+class Repeated(Sequence[bytes]):
+    """The values of a repeated field 1, without an object for each. `bounds` has each tag's offset, and the end."""
+
+    def __init__(self, data: bytes, bounds: "array.array[int]") -> None:
+        self.data, self.bounds = data, bounds
+
+    def __len__(self) -> int:
+        return len(self.bounds) - 1
+
+    def __getitem__(self, index: Any) -> Any:
+        chosen = range(len(self))[index]
+        if isinstance(chosen, int):
+            return self.data[read_varint(self.data, self.bounds[chosen] + 1)[1]:self.bounds[chosen + 1]]
+        assert chosen.step == 1
+        return Repeated(self.data, self.bounds[chosen.start:chosen.start + len(chosen) + 1])
+
+
+def fields_with_repeated(data: bytes) -> list[tuple[int, Any]]:
+    """As fields(), but all values of field 1 come as one Repeated."""
+    bounds, at, end = array.array("q", [0]), 0, len(data)
+    try:
+        while at < end and data[at] == 0x0a:
+            if (size := data[at + 1]) < 128:
+                at += size + 2
+            elif data[at + 2] < 128:
+                at += size + data[at + 2] * 128 - 125
+            else:
+                size, at = read_varint(data, at + 1)
+                at = min(at + size, end + 1)
+            bounds.append(at)
+    except IndexError:
+        at = end + 1
+    if at > end:
+        raise ValueError("a message is cut off")
+    rest = fields(data[at:])
+    if late := [message(1, value) for field, value in rest if field == 1]:  # protobuf allows any order
+        return fields_with_repeated(b"".join([data[:at], *late])) + [each for each in rest if each[0] != 1]
+    return [(1, Repeated(data, bounds)), *rest] if at else rest
+
+
+def repeated(found: list[tuple[int, Any]]) -> Sequence[bytes]:
+    """The values of field 1, among what fields() or fields_with_repeated() has found."""
+    values = [value for field, value in found if field == 1]
+    return values[0] if values and isinstance(values[0], Repeated) else values

@@ -1,7 +1,7 @@
 """Follows the log over the port for events, as docs/read/subscriptions.md describes it."""
 import abc
 import asyncio
-import collections
+import bisect
 import concurrent.futures
 import inspect
 import math
@@ -10,15 +10,15 @@ import secrets
 import threading
 import time
 import warnings
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterator, Sequence
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from . import _protobuf as pb
-from ._batches import Batch, Commits, Position
-from ._decode import read_events
+from ._batches import Batch, Buffer, Commits, Position, Run, TableBatch
+from ._decode import events_of_frame
 from ._epochs import are_unordered
 from ._errors import (AccessError, Error, GapWarning, HasPosition, InUseError, RequestError, RetentionError,
-                      RollbackError, StaleWarning, TLSError)
+                      RollbackError, StaleWarning, TLSError, require)
 from ._event import Event
 from ._finder import Finder, Freshness
 from ._log import log
@@ -82,9 +82,12 @@ class Subscription(HasPosition):
 
         The position moves only with `Batch.commit()`, and another loop continues after the last commit.
         """
-        if not (size >= 1 and wait >= 0):
-            raise RequestError("size must be at least 1, and wait at least 0")
-        return Batches(self, int(size), wait)
+        return Batches(self, size, wait)
+
+    def tables(self, size: int = 10_000, wait: float = 0.1) -> "TableBatches":
+        """As batches(), but each batch becomes an Arrow table or a DataFrame, and no Event objects are made."""
+        require("tables()", "pyarrow", "numpy")
+        return TableBatches(self, size, wait)
 
     def __iter__(self) -> Iterator[Event]:
         return read(self._read_events)
@@ -95,21 +98,39 @@ class Subscription(HasPosition):
     def _read_events(self) -> "Loop[Event]":
         return EventReader(self)
 
-    def _read_batches(self, size: int, wait_s: float) -> "Loop[Batch]":
+    def _read_batches(self, size: int, wait_s: float) -> "Loop[Any]":
         return BatchReader(self, size, wait_s)
 
 
-class Batches:
-    """The batches of a subscription, for `for` and `async for`."""
+class BatchLoops(Generic[T]):
+    """Begins a loop over batches for each `for` and `async for`."""
 
     def __init__(self, subscription: Subscription, size: int, wait_s: float) -> None:
-        self._open = lambda: subscription._read_batches(size, wait_s)
+        if not (size >= 1 and wait_s >= 0):
+            raise RequestError("size must be at least 1, and wait at least 0")
+        self._subscription, self._size, self._wait_s = subscription, int(size), wait_s
 
-    def __iter__(self) -> Generator[Batch, None, None]:
+    def _open(self) -> "Loop[T]":
+        return self._subscription._read_batches(self._size, self._wait_s)
+
+    def __iter__(self) -> Generator[T, None, None]:
         return read(self._open)
 
-    def __aiter__(self) -> AsyncGenerator[Batch, None]:
+    def __aiter__(self) -> AsyncGenerator[T, None]:
         return read_async(self._open)
+
+
+class Batches(BatchLoops[Batch]):
+    """The batches of a subscription, for `for` and `async for`."""
+
+
+class TableBatches(BatchLoops[TableBatch]):
+    """The batches of a subscription as tables, for `for` and `async for`."""
+
+    def _open(self) -> "Loop[TableBatch]":
+        loop = super()._open()
+        loop.read_fields = pb.fields_with_repeated
+        return loop
 
 
 def position_of(event: Event, epoch: int) -> Position:
@@ -172,6 +193,7 @@ class Loop(abc.ABC, Generic[T]):
         self.better: Connection | None = None  # from the finder, until the loop subscribes on it
         self.has_begun = self.has_ended = False
         self.pid = os.getpid()  # of the process that has the connection
+        self.read_fields = pb.fields  # of a frame; a loop over tables leaves the events together, and so undecoded
 
     @abc.abstractmethod
     def goes_on(self) -> bool:
@@ -237,7 +259,7 @@ class Loop(abc.ABC, Generic[T]):
 
     def next_frame(self, connection: Connection, seconds: float) -> list[tuple[int, Any]] | None:
         """None after a heartbeat, or if no frame comes within this time."""
-        frame = connection.receive(5, seconds)
+        frame = connection.receive(5, seconds, self.read_fields)
         self.is_idle = frame is None
         if frame is None:
             self.check_silence(connection)
@@ -339,7 +361,7 @@ class Reader(Loop[T]):
         """Prepares for another share."""
 
     @abc.abstractmethod
-    def deliver(self, events: list[Event], position: Outcome) -> Iterator[T]:
+    def deliver(self, events: Sequence[Event], position: Outcome) -> Iterator[T]:
         """Takes the result of poll(), on the program's thread."""
 
     def goes_on(self) -> bool:
@@ -368,7 +390,7 @@ class Reader(Loop[T]):
             self.interrupt()
             raise error_of(withdrawal, Position(position, self.epoch))
 
-    def poll(self, seconds: float = POLL_S) -> tuple[list[Event], Outcome]:
+    def poll(self, seconds: float = POLL_S) -> tuple[Sequence[Event], Outcome]:
         """The events of the next frame, and the position after them; nothing if none comes soon.
 
         An error that moves the position is left to deliver(), so that a cancelled task does not miss it.
@@ -386,7 +408,7 @@ class Reader(Loop[T]):
                 if 12 in top:
                     self.withdrawal = read_withdrawal(top[12])
                 self.has_ended = self.has_ended and not self.ends_too_early(position)
-                events = read_events([data for field, data in frame if field == 1], types)
+                events = events_of_frame(pb.repeated(frame), types)
                 self.last_event = position_of(events[-1], 0).text if events else self.last_event
                 return events, position
         except (RollbackError, RetentionError) as e:
@@ -551,7 +573,7 @@ class EventReader(Reader[Event]):
     def forget_positions(self) -> None:
         self.of.position, self.of.epoch = Position()
 
-    def deliver(self, events: list[Event], position: Outcome) -> Iterator[Event]:
+    def deliver(self, events: Sequence[Event], position: Outcome) -> Iterator[Event]:
         self.adopt_share(position)
         if not isinstance(position, str):
             self.of.position, self.of.epoch = position.position, position.epoch
@@ -573,7 +595,7 @@ class EventReader(Reader[Event]):
         self.acknowledge()
 
 
-class BatchReader(Reader[Batch]):
+class BatchReader(Reader[Batch | TableBatch]):
     """Reads at most one frame beyond the next batch, and acknowledges only commits.
 
     A commit may come from any thread, so `lock` guards the connection. If poll() holds the lock, the commit does not
@@ -586,7 +608,7 @@ class BatchReader(Reader[Batch]):
         super().__init__(subscription)
         self.size, self.wait_s = size, wait_s
         self.lock = threading.Lock()
-        self.buffer: collections.deque[tuple[Event, int, float]] = collections.deque()  # its epoch, and when it is due
+        self.buffer = Buffer()
         self.received = self.delivered()
         # A node begins at the name's stored position, which may be before the events that the program already has.
         self.is_catching_up = bool(self.claim.name and self.received.text)
@@ -622,9 +644,9 @@ class BatchReader(Reader[Batch]):
             finally:
                 self.lock.release()
 
-    def poll(self, seconds: float = POLL_S) -> tuple[list[Event], Outcome]:
+    def poll(self, seconds: float = POLL_S) -> tuple[Sequence[Event], Outcome]:
         if self.buffer:
-            seconds = min(seconds, max(self.buffer[0][2] - time.monotonic(), 0))
+            seconds = min(seconds, max(self.buffer.runs[0].due - time.monotonic(), 0))
         with self.lock:
             polled = super().poll(seconds)
             # A node verifies the position only when it gets the request, so a later failover needs a new request.
@@ -634,7 +656,7 @@ class BatchReader(Reader[Batch]):
         self.try_acknowledge()
         return polled
 
-    def deliver(self, events: list[Event], position: Outcome) -> Iterator[Batch]:
+    def deliver(self, events: Sequence[Event], position: Outcome) -> Iterator[Batch | TableBatch]:
         self.adopt_share(position)
         if position and isinstance(position, str):
             self.receive(events, Position(position, self.epoch))
@@ -646,8 +668,8 @@ class BatchReader(Reader[Batch]):
                 self.received = self.delivered()
                 return
             self.try_acknowledge()  # for a commit that has found the lock taken
-            taken = [self.buffer.popleft() for _ in range(min(self.size, len(self.buffer)))]
-            yield self.commits.deliver([event for event, _, _ in taken], position_of(*taken[-1][:2]))
+            taken = self.buffer.take(self.size)
+            yield self.commits.deliver(taken, position_of(taken[-1].events[-1], taken[-1].epoch))
             if self.of._is_closed:
                 return
         if not self.buffer:
@@ -670,7 +692,7 @@ class BatchReader(Reader[Batch]):
     def has_received(self, event: Event) -> bool:
         return self.is_catching_up and Position(event.ingestion_id or "").order() <= self.received.order()
 
-    def receive(self, events: list[Event], end: Position) -> None:
+    def receive(self, events: Sequence[Event], end: Position) -> None:
         if events and not self.has_skipped and self.has_received(events[0]):
             self.has_skipped = True
             log.warning("the subscription '%s' is behind this consumer, which skips the events up to %s; to process "
@@ -678,19 +700,19 @@ class BatchReader(Reader[Batch]):
                         self.claim.name, self.received.text)
         if self.is_behind(end):
             return
-        due = time.monotonic() + self.wait_s
         if self.is_catching_up:
-            events = [event for event in events if not self.has_received(event)]
-        self.buffer.extend([(event, end.epoch, due) for event in events])
+            events = events[bisect.bisect(events, False, key=lambda event: not self.has_received(event)):]
+        self.buffer.append(Run(events, end.epoch, time.monotonic() + self.wait_s))
         if self.buffer and not (self.received.text or self.of._start or self.claim.name):
-            self.commits.skip_to(position_of(*self.buffer[0][:2]).previous())  # or another loop has a later "now"
+            first = position_of(self.buffer.first(), self.buffer.runs[0].epoch)
+            self.commits.skip_to(first.previous())  # or another loop has a later "now"
         self.received, self.is_catching_up = end, False
 
     def is_batch_due(self) -> bool:
         """An overdue batch still takes the frames that have arrived. No event waits for a reconnect."""
         return bool(self.buffer) and (len(self.buffer) >= self.size or self.has_ended or not self.connection
                                       or self.withdrawal is not None
-                                      or (self.is_idle and time.monotonic() >= self.buffer[0][2]))
+                                      or (self.is_idle and time.monotonic() >= self.buffer.runs[0].due))
 
     def finish(self) -> None:
         if not self.is_interrupted:

@@ -8,7 +8,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ._errors import GapWarning, PrecisionWarning
+from ._errors import GapWarning, PrecisionWarning, RequestError
 
 FLOAT_DIGITS = 15
 
@@ -51,11 +51,12 @@ def floats(column: Any, name: str) -> Any:
 
 def nine_decimals(column: Any, name: str) -> Any:
     """As Arrow's cast, which is ten times slower. Raises ArrowInvalid if a number has more decimals."""
-    if column.null_count < len(column):
-        digits, _, is_long = leading_digits(column, column.type.scale - 9)
-        if not is_long.any():
-            return with_nulls_of(column, pa.decimal128(38, 9), np.stack([digits, digits >> 63], 1))
-    return column.cast(pa.decimal128(38, 9))
+    if column.null_count == len(column):
+        return pa.nulls(len(column), pa.decimal128(38, 9))
+    digits, _, is_long = leading_digits(column, column.type.scale - 9)
+    if is_long.any():
+        return column.cast(pa.decimal128(38, 9))
+    return with_nulls_of(column, pa.decimal128(38, 9), np.stack([digits, digits >> 63], 1))
 
 
 def with_nulls_of(column: Any, kind: Any, numbers: Any) -> Any:
@@ -98,6 +99,21 @@ def with_nine_decimals(table: Any) -> Any:
             chunks = [converted(chunk, name, nine_decimals) for chunk in table.column(at).chunks]
             table = table.set_column(at, name, pa.chunked_array(chunks))
     return table
+
+
+def for_stream(batch: Any) -> Any:
+    """Narrows the decimals of a stream, whose types are fixed before its rows are known, and never rounds.
+
+    `vwap` is a quotient, which usually needs all 18 decimals.
+    """
+    columns = []
+    for name, column in zip(batch.schema.names, batch.columns):
+        try:
+            columns.append(column if name == "vwap" else converted(column, name, nine_decimals))
+        except pa.ArrowInvalid:
+            raise RequestError(f"{name} has a number with more than 9 decimals: give the query decimals=18 to keep "
+                               "every digit, or decimals=9 to round") from None
+    return pa.record_batch(columns, batch.schema.names)
 
 
 def ladder(batch: Any) -> Any:
