@@ -94,8 +94,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
             break;
         assert(r.row_line_number > line);
         line = r.row_line_number;
-        if (next == -EILSEQ) { /* another table begins */
-            assert(strstr(r.error, "another header"));
+        if (next == -EILSEQ) { /* another table begins, or UTF-16 is cut off */
+            assert(strstr(r.error, "another header") || r.row.lines.refused);
             break;
         }
         assert(next == 1 || (next == -EINVAL && strncmp(r.error, "line ", 5) == 0));

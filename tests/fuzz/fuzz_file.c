@@ -131,7 +131,7 @@ static void json_read(struct layout *l, struct input *in)
     r.cap = sizeof event;
     for (unsigned i = 0; i < RECORDS_MAX && (rc > 0 || rc == -EINVAL); i++) {
         rc = read_json_next(&r, &form);
-        assert(rc >= 0 || rc == -EIO || strncmp(r.error, "line ", 5) == 0);
+        assert(rc >= 0 || rc == -EIO || r.lines.refused || strncmp(r.error, "line ", 5) == 0);
     }
     read_json_fini(&r);
 }

@@ -466,6 +466,36 @@ def test_a_zip_archive_is_read_to_its_end():
     expect_equal(send(write("end", data + data + bytes(9)))[0]["sent"], 4, "of two archives in one file")
 
 
+def test_a_zip_member_may_begin_with_a_dot_and_only_metadata_is_skipped_in_silence() -> None:
+    data = {name: HEADER + rows(symbol, 1) for name, symbol in
+            {".SPX.csv": ".SPX", "d/.dji.CSV": ".DJI", ".N225": ".N225", ".cache/a": "A"}.items()}
+    metadata = "._a.csv", "__MACOSX/a.csv", "d/.DS_Store", "Thumbs.db", "desktop.ini"
+    hidden = ".gitignore", "d/.a.csv.crc"
+    said = send(write("dots", zipped(dict.fromkeys(metadata + hidden, "\0\5") | data)), "--source", "dots")[1]
+    assert [e["symbol"] for e in stored("dots")] == [".SPX", ".DJI", ".N225", "A"]
+    assert re.findall("dots/(.*): is (.*), and left out", said) == [(name, "a hidden file") for name in hidden]
+
+
+@pytest.mark.parametrize("member", [None, "d/", "README.txt", "__MACOSX/._a.csv", "a.csv"])
+def test_a_zip_archive_without_data_is_left_out_like_an_empty_file(member: str | None) -> None:
+    data = zipped({member: b""} if member else {})
+    path, what = write("bare", data), "an archive with no data files" if member else "empty"
+    good = write("beside", HEADER + rows("BESIDE", 2))
+    for args in [path], ["-"], [path, "--dry-run"], [path, good], [good, path]:
+        said = run(*args, text=data if args == ["-"] else None)[1]
+        assert said.count(f"{'-' if args == ['-'] else path}: is {what}, and left out\n") == 1, (args, said)
+
+
+@pytest.mark.parametrize("text", [
+    "Time,Ticker,Last,Note\n" + "1704205800,A,1,x\n" * n + f"1704205801,A,2,{quote}\U0001f600"
+    for n, quote in ((0, ""), (2, ""), (2, '"x\n'))
+] + [start + '{"time": 1704205800, "symbol": "A", "price": 1}' + between + '{"time": 1704205801,\n"note": "\U0001f600'
+     for start, between in (("", "\n"), ("[", ","), ('{"ticks": [', ","))])
+def test_utf16_that_ends_within_a_character_is_called_cut(text: str) -> None:
+    for cut in 1, 2, 3:
+        assert "is cut off within a character" in send(write("half", text.encode("utf-16")[:-cut]), code=4)[1]
+
+
 def test_a_wrong_checksum_is_reported():
     data = zipped({"a": HEADER + rows("SUM", 3)}, zipfile.ZIP_STORED).replace(b"11.25", b"91.25")
     expect("is damaged (zip: ZIP bad CRC" in failure(write("damaged", data)))

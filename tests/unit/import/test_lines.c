@@ -120,19 +120,23 @@ static void utf16_is_read_in_both_orders(void **state)
 
 static void what_is_no_character_does_not_become_one(void **state)
 {
-    static const uint16_t units[] = { 'a', 0xd83d, 'b', 0xde00, 'c', 0xd83d };
+    static const uint16_t units[] = { 'a', 0xd83d, 'b', 0xde00, '\n', 'c', 0xd83d };
     uint8_t text[64];
-    size_t bytes = utf16(text, units, 6, false, true);
+    size_t bytes = utf16(text, units, 7, false, true);
+    struct line line;
 
-    begin_bytes(text, bytes);
-    next("a\xff"
-         "b\xff"
-         "c\xff");
-    no_more();
-    begin_bytes(text, bytes - 3); /* and half of one */
-    next("a\xff"
-         "b\xff\xff");
-    no_more();
+    for (size_t cut = 0; cut < 4; cut++) {
+        begin_bytes(text, bytes - cut);
+        next("a\xff"
+             "b\xff");
+        if (cut == 2) {
+            next("c");
+            no_more();
+        } else {
+            assert_int_equal(lines_look(&lines, 0, &line), -EILSEQ);
+            assert_non_null(strstr(lines.refused, "is cut off"));
+        }
+    }
 }
 
 static void other_files_are_named(void **state)

@@ -84,10 +84,19 @@ static void utf16_take(struct lines *l)
 {
     size_t used;
 
-    l->end += encoding_from_utf16(l->encoding, l->raw, l->raw_bytes, l->input_ended,
-                                  l->text + l->end, &used);
+    l->end +=
+        encoding_from_utf16(l->encoding, l->raw, l->raw_bytes, false, l->text + l->end, &used);
     l->raw_bytes -= used;
     memmove(l->raw, l->raw + used, l->raw_bytes);
+}
+
+/* Fails if the input has ended, and a part of a character is left over. */
+static int cut_check(struct lines *l)
+{
+    if (!l->input_ended || l->raw_bytes == 0 || !l->begun)
+        return 0;
+    l->refused = "is cut off within a character of UTF-16; fetch it again";
+    return -EILSEQ;
 }
 
 /* Reads on. 0, or an error; at the end input_ended is set. */
@@ -204,6 +213,8 @@ int lines_look(struct lines *l, size_t from, struct line *ret)
         size_t have = l->end - l->begin;
         const char *end = have > seen ? line_end(l, start + seen, start + have) : NULL;
 
+        if (end == NULL && cut_check(l) < 0)
+            return -EILSEQ;
         if (end || (l->input_ended && have > from)) {
             size_t stop = end ? (size_t)(end - start) : have;
 
@@ -246,7 +257,7 @@ int lines_more(struct lines *l)
     if (l->end - l->begin > l->bytes_max)
         return -EFBIG;
     if (l->input_ended)
-        return 0;
+        return cut_check(l);
     rc = fill(l);
     return rc < 0 ? rc : 1;
 }

@@ -231,6 +231,14 @@ static bool is_row_inside(struct csv_row *r, const struct line *line, uint64_t n
     return lines_look(&r->lines, 0, &first) == 1 && is_row_alone(r, &first, true);
 }
 
+/* Passes on an error of lines_look(), with its sentence if it has one. */
+static int look_fail(struct csv_row *r, int rc)
+{
+    if (rc == -EILSEQ)
+        snprintf(r->error, r->error_bytes_max, "%s", r->lines.refused);
+    return rc;
+}
+
 /* The quote of the first line is open: finds the line in which the row ends. */
 static int row_end_find(struct csv_row *r, struct quotes *q)
 {
@@ -246,7 +254,7 @@ static int row_end_find(struct csv_row *r, struct quotes *q)
             return csv_row_fail(r, ", column %u: a quote without its end%s", column,
                                 rc < 0 ? " in the longest row that there may be" : "");
         if (rc < 0)
-            return rc;
+            return look_fail(r, rc);
         if (is_row_inside(r, &line, r->line_number + count))
             return csv_row_fail(r,
                                 ", column %u: a quote without its end (line %llu, inside it, is "
@@ -316,9 +324,7 @@ static int first_line_fail(struct csv_row *r, int rc)
         lines_take_long(&r->lines);
         return csv_row_fail(r, ": longer than %u bytes", CSV_ROW_BYTES_MAX);
     }
-    if (rc == -EILSEQ)
-        snprintf(r->error, r->error_bytes_max, "%s", r->lines.refused);
-    return rc;
+    return look_fail(r, rc);
 }
 
 static bool line_is_blank(const struct csv_row *r, const struct line *line)

@@ -439,7 +439,7 @@ static void json_find(struct layout *l)
 
 /* --- the whole ------------------------------------------------------------------------------ */
 
-static int text_make(struct layout *l, const uint8_t *head, size_t bytes, bool is_all)
+static int text_make(struct layout *l, const uint8_t *head, size_t bytes)
 {
     size_t mark_bytes, used;
     const char *foreign = foreign_by_signature(head, bytes);
@@ -455,7 +455,7 @@ static int text_make(struct layout *l, const uint8_t *head, size_t bytes, bool i
         memcpy(l->text, head + mark_bytes, l->bytes);
     else
         l->bytes =
-            encoding_from_utf16(l->encoding, head + mark_bytes, l->bytes, is_all, l->text, &used);
+            encoding_from_utf16(l->encoding, head + mark_bytes, l->bytes, false, l->text, &used);
     l->text[l->bytes] = '\0';
     foreign = foreign_by_text(l->text, l->bytes);
     return foreign != NULL ? refuse(l, "%s", foreign) : 0;
@@ -465,7 +465,7 @@ int layout_find(struct layout *l, const void *head, size_t bytes, bool is_all,
                 enum layout_kind kind, char separator)
 {
     *l = (struct layout){ .kind = kind, .is_all = is_all };
-    if (text_make(l, head, bytes, is_all) < 0)
+    if (text_make(l, head, bytes) < 0)
         return -EINVAL;
     if (kind != LAYOUT_TABLE)
         comments_blank(l);

@@ -481,11 +481,14 @@ static int zip_header_read(struct unpack *u)
     }
 }
 
-static bool is_hidden(const char *member)
+/* Is it a folder, or a file that macOS or Windows has added? */
+static bool is_metadata(const char *member)
 {
     const char *slash = strrchr(member, '/'), *name = slash != NULL ? slash + 1 : member;
 
-    return (slash != NULL && *name == '\0') || *name == '.' || strcmp(name, "Thumbs.db") == 0;
+    return (slash != NULL && *name == '\0') || strncmp(name, "._", 2) == 0 ||
+           strncmp(member, "__MACOSX/", 9) == 0 || strcmp(name, ".DS_Store") == 0 ||
+           strcasecmp(name, "Thumbs.db") == 0 || strcasecmp(name, "desktop.ini") == 0;
 }
 
 int unpack_next(struct unpack *u)
@@ -496,6 +499,8 @@ int unpack_next(struct unpack *u)
     u->dbn = NULL;
     if (u->kind != UNPACK_ZIP)
         return u->members++ == 0;
+    if (u->members > 0 && u->zip.reader == NULL) /* an earlier call has reached the end */
+        return u->error[0] != '\0' ? -EILSEQ : 0;
     do {
         const char *foreign;
         ssize_t n = 0;
@@ -508,7 +513,7 @@ int unpack_next(struct unpack *u)
             u->member[0] = '\0';
             return fail(u, "%s", foreign);
         }
-    } while (rc > 0 && is_hidden(u->member));
+    } while (rc > 0 && is_metadata(u->member));
     u->head_at = u->head_end = 0;
     return rc;
 }

@@ -90,8 +90,6 @@ static int begin_find(struct read_json *r, struct line *line)
     for (;;) {
         int rc = line_look(r, line);
 
-        if (rc == -EILSEQ)
-            snprintf(r->error, sizeof(r->error), "%s", r->lines.refused);
         if (rc <= 0)
             return rc;
         r->at = between_skip(r, line, r->at);
@@ -209,7 +207,7 @@ static void titles_skip(struct lines *l)
     l->in.title_lines = 0;
 }
 
-int read_json_next(struct read_json *r, struct form *f)
+static int next_read(struct read_json *r, struct form *f)
 {
     struct line line;
 
@@ -235,5 +233,14 @@ int read_json_next(struct read_json *r, struct form *f)
     if (rc == -EINVAL)
         snprintf(r->error, sizeof(r->error), "line %llu: %s", (unsigned long long)r->line_number,
                  f->error);
+    return rc;
+}
+
+int read_json_next(struct read_json *r, struct form *f)
+{
+    const int rc = next_read(r, f);
+
+    if (rc == -EILSEQ && r->lines.refused != NULL)
+        snprintf(r->error, sizeof(r->error), "%s", r->lines.refused);
     return rc;
 }

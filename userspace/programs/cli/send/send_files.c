@@ -56,7 +56,9 @@ int send_files_check(struct send_events *e)
             return send_error(SEND_USAGE, "%s: %s", path, strerror(errno));
         if (S_ISDIR(st.st_mode))
             return send_error(SEND_USAGE, "%s: %s%s", path, strerror(EISDIR),
-                              o->recognises ? "; name its files, as in FOLDER/*.csv" : "");
+                              o->recognises ? "; name its files, as in FOLDER/*.csv, which omits "
+                                              "names that begin with a dot"
+                                            : "");
         has_pipe |= !S_ISREG(st.st_mode);
         e->bytes_all += (uint64_t)st.st_size;
     }
@@ -85,19 +87,41 @@ static void member_close(struct send_events *e)
     e->member_events = 0;
 }
 
-/* Vendors put notes and checksums beside their data. */
-static bool is_document(const char *member)
+static bool has_ending(const char *name, const char *const *endings)
 {
-    static const char *const endings[] = { ".md", ".pdf", ".html", ".checksum", ".md5", ".sha256" };
-    const char *slash = strrchr(member, '/'), *dot = strrchr(member, '.');
-    const char *name = slash != NULL ? slash + 1 : member;
+    const char *dot = strrchr(name, '.');
 
-    for (size_t i = 0; dot != NULL && i < sizeof endings / sizeof *endings; i++) {
-        if (strcasecmp(dot, endings[i]) == 0)
+    for (; dot != NULL && *endings != NULL; endings++) {
+        if (strcasecmp(dot + 1, *endings) == 0)
             return true;
     }
-    return strcasestr(name, "readme") != NULL || strcasestr(name, "license") != NULL ||
-           strcasecmp(name, "manifest.json") == 0;
+    return false;
+}
+
+/* Says what a member is if its name shows that it has no data, or returns NULL. Vendors put notes
+ * and checksums beside their data, and tools leave files like .gitignore or .a.csv.crc. An index's
+ * name may begin with a dot, too, as in .SPX or .spx.csv. */
+static const char *non_data_kind(const char *member)
+{
+    static const char *const documents[] = {
+        "md", "pdf", "html", "checksum", "md5", "sha256", NULL
+    };
+    static const char *const data[] = { "csv",    "tsv", "psv",     "txt", "dat", "json", "jsonl",
+                                        "ndjson", "dbn", "parquet", "gz",  "zst", "zip",  NULL };
+    const char *slash = strrchr(member, '/'), *name = slash != NULL ? slash + 1 : member;
+
+    if (has_ending(name, documents) || strcasestr(name, "readme") != NULL ||
+        strcasestr(name, "license") != NULL || strcasecmp(name, "manifest.json") == 0)
+        return "a document";
+    if (*name == '.' && !has_ending(name, data) && strpbrk(name, "abcdefghijklmnopqrstuvwxyz"))
+        return "a hidden file";
+    return NULL;
+}
+
+static void left_out_say(const struct send_events *e, const char *what)
+{
+    if (!e->options->quiet && !e->is_checked)
+        fprintf(stderr, "sluice send: %s: is %s, and left out\n", e->name, what);
 }
 
 static int json_open(struct send_events *e)
@@ -210,6 +234,7 @@ static void kind_say(struct send_events *e)
 int send_member_next(struct send_events *e)
 {
     struct unpack *u = &e->unpack;
+    const bool is_zip_start = u->kind == UNPACK_ZIP && u->members == 0;
     int rc;
 
     do {
@@ -217,13 +242,16 @@ int send_member_next(struct send_events *e)
         rc = unpack_next(u);
         snprintf(e->name, sizeof e->name, "%s%s%s", e->path, u->member[0] ? "/" : "", u->member);
         if (rc < 0)
-            e->kind[0] = '\0'; /* it describes the member that was closed */
+            e->kind[0] = '\0';       /* it describes the member that was closed */
+        if (rc == 0 && is_zip_start) /* u->members counts the archive's end, too */
+            left_out_say(e, u->members == 1 ? "empty" : "an archive with no data files");
         if (rc <= 0)
             return rc < 0 ? refuse(e, "%s", u->error) : 0;
-        rc = is_document(u->member) ? 0 : member_open(e);
-        if (rc == 0 && !e->options->quiet && !e->is_checked)
-            fprintf(stderr, "sluice send: %s: is %s, and left out\n", e->name,
-                    is_document(u->member) ? "a document" : "empty");
+        const char *non_data = non_data_kind(u->member);
+
+        rc = non_data != NULL ? 0 : member_open(e);
+        if (rc == 0)
+            left_out_say(e, non_data ?: "empty");
     } while (rc == 0);
     if (rc < 0)
         return rc;
