@@ -223,6 +223,15 @@ static void out_welcomed(struct peer_out *o, const struct peer_frame *f)
                     o->port, w.version);
 }
 
+/* A release before 0.8 only names the versions. A node that has seen the upgrade to 0.8 finished
+ * has no such peer, and a node without a cluster has nothing to upgrade. */
+static const char *refusal_advice(const struct cluster *c, const struct refusal *r)
+{
+    return r->code == REFUSAL_VERSION && c->log != NULL && !cluster_writes(c, PEER_VERSION_MIN)
+               ? "; stop all nodes and start them with the new release"
+               : "";
+}
+
 static void out_told(struct peer_out *o, const struct peer_message *m)
 {
     struct refusal refusal;
@@ -237,7 +246,8 @@ static void out_told(struct peer_out *o, const struct peer_message *m)
         break;
     default:
         wrong = handshake_get_refusal(&refusal, &m->frame);
-        out_failed(o, "it refuses: %s", wrong != NULL ? wrong : refusal.sentence);
+        out_failed(o, "it refuses: %s%s", wrong != NULL ? wrong : refusal.sentence,
+                   wrong == NULL ? refusal_advice(o->p->c, &refusal) : "");
         call_refused(o->p, o);
         break;
     }

@@ -2,14 +2,20 @@
 
 releases.py builds the previous release, and says when these cases are skipped.
 """
+import contextlib
 import os
 import pathlib
 import shutil
+import socket
+import socketserver
+import struct
 import subprocess
 import tarfile
+import threading
 
 import pytest
 
+from archive_rig import crc32c
 from kept_node import KeptCluster, take_log
 from releases import earlier, needs_releases
 from sluice_cluster import Cluster
@@ -196,3 +202,39 @@ def test_an_unfinished_upgrade_to_0_8_needs_a_stop() -> None:
     cluster.healthy()
     one.insist("cluster", "upgrade", "finish")
     cluster.stop()
+
+
+class OldPeer(socketserver.BaseRequestHandler):
+    """Answers a HELLO as release 0.7 does. cluster/wire/peer_frame.h and handshake.h draw the frames."""
+
+    def handle(self) -> None:
+        hello = self.request.recv(32, socket.MSG_WAITALL)
+        if len(hello) < 32:
+            return
+        self.request.recv(struct.unpack_from("<I", hello, 12)[0], socket.MSG_WAITALL)
+        sentence = b"this node speaks 14 to 14"
+        head = struct.pack("<IHH240s", 0x4b485053, 2, len(sentence), sentence)
+        header = struct.pack("<HHIIIQ", 3, 0, len(head), len(head), crc32c(head), 1)
+        self.request.sendall(b"SLCP" + struct.pack("<I", crc32c(header)) + header + head)
+
+
+class OldServer(socketserver.TCPServer):
+    allow_reuse_address = True
+
+
+def test_a_node_among_peers_before_0_8_advises_a_stop() -> None:
+    """its own commands say so, although the peers' refusal does not"""
+    with tarfile.open(os.path.join(ROOT, "tests/released/release-0.7/three.tar.xz")) as archive:
+        archive.extractall(os.path.join(WORK, "among"))
+    three = KeptCluster("among/three", 3)[3]
+    with contextlib.ExitStack() as stack:
+        for number in 1, 2:
+            server = stack.enter_context(OldServer((f"127.77.0.{number}", 7401), OldPeer))
+            threading.Thread(target=server.serve_forever, daemon=True).start()
+            stack.callback(server.shutdown)
+        three.launch()
+        stack.callback(three.stop)
+        wait_until(lambda: b"14 to 14; stop all nodes" in three.cli("cluster", "status", code=None).stdout, "advice")
+        assert b"upgrade finish" not in three.cli("cluster", "status", code=1).stdout
+        assert b"stop all nodes" in three.cli("cluster", "upgrade", code=4).stderr
+        assert b"no node can go back" not in three.cli("cluster", "upgrade", "--back", code=1).stderr

@@ -58,13 +58,15 @@ static int decide(struct plan *p)
 {
     const sluice_v1_ClusterMember *const end = p->s.members + p->s.members_count;
     const char *release = p->newest.version;
-    bool finished = false, mixed = false, may_roll = false;
+    bool finished = false, mixed = false, may_roll = false, is_cut_off = false;
 
     find_newest(p);
     for (const sluice_v1_ClusterMember *m = p->s.members; m < end; m++) {
         finished |= m->status.writes_version >= p->newest.peer_version;
         may_roll |= m->status.writes_version >= PEER_VERSION_MIN;
         mixed |= m->has_status && is_older(&m->status, &p->newest);
+        /* Members before release 0.8 refuse this node, so it cannot learn their release. */
+        is_cut_off |= !m->has_status && cluster_leader(&p->s) == NULL;
         if (!is_done(p, m) && (p->next == NULL || rank_of(p, m) < rank_of(p, p->next)))
             p->next = m;
     }
@@ -72,9 +74,9 @@ static int decide(struct plan *p)
     const bool is_known =
         p->s.self.writes_version != 0 || p->s.self.peer_version < PEER_VERSION_MIN;
 
-    if (is_known && !may_roll && p->back && !mixed)
+    if (is_known && !may_roll && p->back && !mixed && !is_cut_off)
         return cli_error(CLI_REFUSED, "no node can go back after a stopped upgrade");
-    if (is_known && !may_roll && !p->back && mixed)
+    if (is_known && !may_roll && !p->back && (mixed || is_cut_off))
         return cli_error(CLI_REFUSED,
                          "a rolling upgrade needs release 0.8, with its upgrade finished: stop all "
                          "nodes, and start them with %s",

@@ -358,13 +358,16 @@ static void judge_log(const sluice_v1_NodeStatus *n, const struct problem_sink *
                         cluster_digest_problem(problem, n->node, n->differs_from, n->differs_at));
 }
 
-/* A follower may not have the entry yet that has finished the upgrade. */
+/* A follower may not have the entry yet that has finished the upgrade. Without a leader, a node of
+ * an older cluster may be alone among members that refuse it, and cannot finish anything. */
 static void judge_upgrade(const sluice_v1_ClusterStatusResponse *s, const struct problem_sink *to)
 {
     const sluice_v1_NodeStatus *leader = cluster_leader(s);
     const sluice_v1_NodeStatus *n =
         leader != NULL && leader->writes_version != 0 ? leader : &s->self;
 
+    if (leader == NULL && n->writes_version < PEER_VERSION_MIN)
+        return;
     if (n->writes_version != 0 && n->writes_version < s->self.peer_version)
         problem_say(to, PROBLEM_UPGRADE, "",
                     "the upgrade to %s is not finished: once all nodes run it well, "
