@@ -87,8 +87,7 @@ static void body_check(const struct mapping *m, bool is_open, const char *body, 
                               .file = "20261221_A_Trade_Tick.zip/A-trades-2026-12-21.csv",
                               .symbol = bytes % 4 != 0 ? "A" : NULL,
                               .date = bytes % 4 != 1 ? "2026-12-21" : NULL,
-                              .zone = bytes % 4 != 2 ? "America/New_York" : NULL,
-                              .levels_max = is_open ? 0 : bytes % 3 };
+                              .zone = bytes % 4 != 2 ? "America/New_York" : NULL };
     struct http_events e;
     struct event_extra extra;
     size_t at;
