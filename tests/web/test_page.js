@@ -210,7 +210,7 @@ const tests = {
     await sees('.tiles', 'Accepted as lost3Open gaps0')
     await sees('tbody tr', 'accepted')
     await open('events', { source: 'feed-1' })
-    await sees('#found', 'this time has 1 gap')
+    await sees('#found', 'the log has 1 gap')
     await node.cli('gaps', 'dismiss', HOSTILE)
   },
   async 'a feed is shown with its last error as text'() {

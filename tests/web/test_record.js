@@ -27,10 +27,10 @@ const part = (tag, bytes) => [tag << 3 | 2, ...sized(Buffer.from(bytes))]
 const time = (tag, ms) => [tag << 3 | 1, ...new Uint8Array(new BigUint64Array([BigInt(ms) * 1000000n]).buffer)]
 
 // The batch of one minute has ten trades.
-async function sendMinute(minute) {
+async function sendMinute(minute, { sources = ['nasdaq'] } = {}) {
   const events = Array.from({ length: 10 }, (_, n) => minute * 10 + n).flatMap(i => {
     const cents = Math.round(18700 + i / 9 + 60 * Math.sin(i / 170) + 25 * Math.sin(i / 37) + 9 * Math.sin(i * 1.7))
-    return part(1, [...whole(1, 1), ...part(2, 'nasdaq'), ...part(3, 'T-' + i), ...time(4, BEGIN + i * 6000), ...part(5, 'AAPL'),
+    return part(1, [...whole(1, 1), ...part(2, sources[i % sources.length]), ...part(3, 'T-' + i), ...time(4, BEGIN + i * 6000), ...part(5, 'AAPL'),
       ...part(6, [...whole(1, 2 * cents), ...whole(2, 2), ...whole(3, 100 + i * i % 900)])])
   })
   const body = Buffer.from([...events, ...part(2, 'gateway-a'), ...whole(3, minute + 1), ...whole(5, 1)])
@@ -41,6 +41,17 @@ async function sendMinute(minute) {
 // The minutes at which the marks of an axis begin and end.
 const marked = async (marks, first, last) => (await marks.locator('.band').evaluateAll(bands => bands.map(b => ['x', 'width'].map(name => parseFloat(b.getAttribute(name))))))
   .map(([x, width]) => [x, x + width].map(hundredths => Math.round(first + hundredths / 100 * (last - first))))
+
+const verdicts = () => texts('.lane:has(b) > div:first-child')
+
+// A page whose clock stands still unless the test moves it, so the machine's speed does not matter.
+async function stoppedPage() {
+  const other = await page.context().browser().newPage()
+  other.setDefaultTimeout(WAIT_MS)
+  await other.clock.install({ time: 0 })
+  await other.clock.pauseAt(Date.now())
+  return other
+}
 
 const listed = async query => (await (await fetch(`${node.url}/gaps?${query}`)).json()).gaps
 
@@ -57,7 +68,7 @@ const tests = {
     await sees('#total', '1,680 events.')
     await fits('gap-chart') // the upper 904 pixels are docs/operate/web-page.png
     await page.locator('.mark .tab').first().click()
-    await row(/^nasdaqgateway-a151588 batches.*open/)
+    await row(/^anygateway-a151588 batches.*open/)
     assert.equal(await page.locator('tbody tr').count(), 1)
     assert.deepEqual(await fields(), [DATE + ' 14:49:54', DATE + ' 14:58:01'])
   },
@@ -89,7 +100,6 @@ const tests = {
     await field('Pause').click()
     await page.locator('[name=paused][checked]').waitFor()
     await page.locator('[name=length]').selectOption('30s')
-    await press('Find')
     await sees('#bars', '2 bars of 30s')
     assert.deepEqual(await fields(), range)
     const [download] = await Promise.all([page.waitForEvent('download'), press('JSON')])
@@ -127,12 +137,58 @@ const tests = {
     await page.getByRole('link', { name: 'Previous day' }).click()
     await sees('.lane', /^kraken 4 events1 open gap/)
     assert.deepEqual(await fields(), [DATE, at(24 * 60).slice(0, 10)])
-    assert.deepEqual((await texts('.lane > div:first-child')), ['kraken 4 events1 open gap', 'nasdaq 1,720 events1 accepted gap', 'vendor 60 eventsnot tracked'])
-    assert.deepEqual(await marked(lane('nasdaq'), -14 * 60, 10 * 60), LOST)
+    assert.deepEqual(await verdicts(), ['kraken 4 events1 open gap, may lack events in 1 gap', 'nasdaq 1,720 eventsmay lack events in 1 gap',
+      'vendor 60 eventsmay lack events in 1 gap', 'producer gateway-a1 accepted gap'])
+    assert.deepEqual(await marked(lane('gateway-a'), -14 * 60, 10 * 60), LOST.toReversed())
     assert.deepEqual((await texts('[data-name=State]')).map(text => text.split(' ')[0]), ['open', 'accepted', 'filled'])
     await fits('timelines')
     await open('gaps', { from: at(100), to: at(170) })
-    await sees('.lane', /^nasdaq 700 eventscomplete where tracked/)
+    assert.deepEqual(await verdicts(), ['nasdaq 700 eventsnot tracked by source', 'producer gateway-aall batches arrived where tracked'])
+    await open('gaps', { from: at(300), to: at(309) })
+    assert.deepEqual(await verdicts(), ['kraken 2 eventscomplete where tracked'])
+  },
+  async 'a range without From says that it leaves out older sources, and each kind of period has its own colour'() {
+    await node.post([trade('O-1', { source: 'older', symbol: 'OLD', timestamp: at(-120) })])
+    await open('gaps', { 'time-zone': 'UTC' })
+    await sees('.note', `Sources without events since ${DATE} 14:49:54.000 are left out`)
+    assert.equal(await lane('older').count(), 0)
+    const colours = await page.locator('.keys .key').evaluateAll(keys => keys.map(key => getComputedStyle(key, '::before').backgroundColor))
+    assert.equal(new Set(colours).size, 8)
+  },
+  async "a chart tells its own gaps from the log's others, and writes a huge volume as a power"() {
+    await node.post([trade('H-1', { symbol: 'HUGE', timestamp: at(400), size: 9.01e15 })])
+    await open('events', { symbol: 'HUGE' })
+    await sees('#bars', /The volume is 9\.01E15\. The log has 1 gap before or after this chart\.$/)
+    await sees('#found', 'the log has 1 gap')
+  },
+  async 'an open chart and its table follow a withdrawal as soon as the count does'() {
+    await node.post([0, 1, 2].map(i => trade('W-' + i, { source: 'wrong', symbol: 'WRONG', timestamp: at(410 + i) })))
+    const other = await stoppedPage(), says = (selector, hasText) => other.locator(selector, { hasText }).waitFor()
+    await other.route(/\/bars/, async route => {
+      await says('#total', '3 events')
+      await other.clock.runFor(1400) // so the chart pauses for half a minute
+      await route.continue()
+    }, { times: 1 })
+    await other.goto(`${node.url}/#/events?symbol=WRONG&length=1m&from=${at(410)}&to=${at(420)}`)
+    await says('#bars', '3 bars')
+    await node.cli('withdraw', 'add', 'wrong', '--from', at(411), '--to', at(412), '--yes')
+    await other.clock.runFor(1500)
+    await says('#total', '2 events. 1 withdrawn.')
+    await says('#bars', /2 bars.*It lacks 1 withdrawn event/)
+    await says('#found', 'It lacks 1 withdrawn event')
+    await other.close()
+  },
+  async 'another zone keeps the range, and Why has its times in that zone'() {
+    await open('events', { symbol: 'AAPL', from: DATE + ' 14:12:00', to: DATE + ' 14:13:00', 'time-zone': 'UTC' })
+    await field('Zone').fill('Asia/Tokyo')
+    await press('Find')
+    await sees('th', 'Time (Asia/Tokyo)')
+    assert.deepEqual(await fields(), [DATE + ' 23:12:00', DATE + ' 23:13:00'])
+    await sees('#total', /^10 events/)
+    await open('why', { source: 'nasdaq', id: 'T-120' })
+    await sees('.facts', `timestamp${DATE}T23:12:00.000000000+09:00`)
+    await sees('.story', '+09:00')
+    assert.doesNotMatch(await page.locator('#view').innerText(), /\dZ/)
   },
   async "fields, axis and table have the cluster's zone, until the user chooses another"() {
     await node.cli('config', 'set', 'time.zone', 'Asia/Tokyo')
@@ -190,20 +246,70 @@ const tests = {
     await open('symbols', { 'time-zone': 'UTC' })
     await row(new RegExp(`^DEEP.*${DATE} 14:00:00`))
   },
-  async 'the list of events is renewed within two seconds, also if it was opened by its address'() {
-    // The page's clock stands still unless the test moves it, so the machine's speed does not matter.
-    const other = await page.context().browser().newPage()
-    other.setDefaultTimeout(WAIT_MS)
-    await other.clock.install({ time: 0 })
-    await other.clock.pauseAt(Date.now())
+  async 'the list of events is renewed within two seconds, also if it was opened by its address or the machine is busy'() {
+    const other = await stoppedPage()
     await other.goto(node.url + '/#/events')
     await other.locator('#node', { hasText: 'leader' }).waitFor()
     await other.clock.runFor(1000) // until the second metrics
     await other.locator('#events td').first().waitFor()
+    await node.post([trade('a-slow-one')])
+    let held
+    await other.route(/order=newest/, route => { held = route }, { times: 1 })
+    await other.clock.runFor(1500)
+    await until('the list is asked for', () => held)
+    await other.clock.runFor(250)
+    await held.continue()
+    await other.locator('#events td', { hasText: 'a-slow-one' }).waitFor()
     await node.post([trade('the-newest')])
-    await other.clock.runFor(2000)
+    await other.clock.runFor(1750)
     await other.locator('#events td', { hasText: 'the-newest' }).waitFor()
     await other.close()
+  },
+  async "a producer's batches vouch for no source, its gaps concern all, and the worst kind is on top"() {
+    node = await Node.make('sources')
+    const sources = ['one', 'three', 'two'], range = { from: at(0), to: at(10) }
+    await node.cli('config', 'set', 'gaps.wait_ms', '10')
+    for (const minute of [0, 1, 2, 8, 9]) await sendMinute(minute, { sources })
+    await node.post([0, 2.9].map(minute => trade('V-' + minute, { source: 'vendor', timestamp: at(minute) })))
+    await until('the gap is open', async () => (await listed('show=open')).length === 1)
+    await sendMinute(5, { sources })
+    await page.goto(node.url)
+    await open('gaps', range)
+    assert.deepEqual(await texts('.lane:has(b) .note'), [...Array(4).fill('may lack events in 2 gaps'), '2 open gaps'])
+    assert.deepEqual(await lane('gateway-a').locator('.mark').evaluateAll(marks => marks.map(mark => mark.classList[1])), ['filled', 'open', 'open'])
+    await fits('producers')
+    for (const minute of [3, 4, 6, 7]) await sendMinute(minute, { sources })
+    await sees('.lane', 'gateway-aall batches arrived')
+    assert.deepEqual(await texts('.lane:has(a) > div:has(a) .note'), Array(4).fill('not tracked by source'))
+    assert.equal(await page.locator('rect.tracked').count(), 1)
+  },
+  async 'time that retention or a prune may have removed is not called whole'() {
+    const range = { from: at(0), to: at(10) }
+    await node.cli('config', 'set', 'retention.days.trade', '1', '--yes')
+    await open('gaps', range)
+    await sees('.lane', 'gateway-aall batches arrived') // its events are old, but were stored just now
+    const other = await page.context().browser().newPage()
+    await other.clock.setFixedTime(Date.now() + 2 * DAY)
+    await other.goto(page.url())
+    await other.locator('.lane', { hasText: 'gateway-aevents may have been removed' }).waitFor({ timeout: WAIT_MS })
+    await other.close()
+    const { ingestionId } = await (await fetch(node.url + '/events/one/T-21')).json()
+    await node.cli('log', 'prune', '--before', ingestionId.split('-')[1], '--yes')
+    await sees('.lane', 'gateway-aevents may have been removed')
+    assert.deepEqual(await marked(page.locator('.mark.removed'), 0, 10), [[0, 10]])
+    await node.stop()
+  },
+  async 'a restarted node without a leader does not claim that nothing is missing'() {
+    const nodes = []
+    for (const n of [1, 2, 3]) nodes.push(await Node.make('three-' + n, undefined, n))
+    node = nodes[0]
+    await node.cli('cluster', 'init', ...nodes.map(n => `${n.number}=${n.peer}`))
+    for (const minute of [0, 2]) await sendMinute(minute)
+    await Promise.all(nodes.map(n => n.stop('SIGKILL')))
+    await node.start()
+    await page.goto(node.url + '/#/gaps')
+    await sees('#view .bad', 'may not know all gaps')
+    assert.doesNotMatch(await page.locator('#view').innerText(), /Nothing was found|No tracked producer|has no gap|Open gaps|where tracked/)
   }
 }
 

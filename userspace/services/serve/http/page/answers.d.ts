@@ -47,8 +47,8 @@ interface Sender { transport: string, address: string, identity: string, reason:
 interface Refusal extends Sender { last: string, count: number }
 interface Refused extends Sender { time: string, node: number, id: string, bytes: string | null, size: number }
 interface Gap { producer: string, state: string, run: number, first: number, last: number, batches: number, unit?: string, permanent?: boolean, acceptedBy?: string, from: string, to: string }
-interface Run { producer: string, run: number, unit?: string, first: string, last: string, from?: string, to?: string }
-interface Gaps { totals: Record<string, number>, gaps: Gap[], more: boolean, from?: string, to?: string }
+interface Run { producer: string, run: number, unit?: string, first: string, last: string, began: string, from?: string, to?: string }
+interface Gaps { totals: Record<string, number>, gaps: Gap[], more: boolean, note?: string, from?: string, to?: string }
 interface Withdrawal { number?: number, source?: string, events: number, from: string, to: string }
 interface Remarks { gaps?: number, withdrawn?: number, withdrawals?: Withdrawal[], warnings?: string[] }
 interface Feed { name: string, collector: string, state: string, events: number, lost: number, lagMs: number, reconnects: number, spoolBytes: number, error: string, errorTime?: string, failingStreams: number, failure?: string, notice?: string, noticeTime?: string }

@@ -1,8 +1,8 @@
 // candles.js - the chart of one symbol over the whole range of a query. The range decides the length of the bars.
 // It is that of the view's From and To, which a zoom changes.
-import { bad, button, make, note, shape, show } from './elements.js'
+import { bad, button, link, make, note, shape, show } from './elements.js'
 import { between, clock, count, seconds, short, unix, zone } from './format.js'
-import { lacksOf, marks, ofGap, ofWithdrawal } from './periods.js'
+import { isDuring, lacksOf, marks, ofGap, ofWithdrawal } from './periods.js'
 import { colour, plot, valueAxis } from './plot.js'
 import { Refusal } from './requests.js'
 
@@ -172,8 +172,11 @@ export function candles(view, filter, isPaused) {
     if (!found || bars.length === 0) return [note('This range has no prices.')]
     u.setData([times.map(time => time + length / 2), ...PARTS.map(part => bars.map(b => (b[part] == null ? null : Number(b[part]))))])
     u.setLegend({ idx: u.cursor.idx ?? undefined })
-    show(marked, ...marks([...listed?.gaps.map(ofGap) ?? [], ...withdrawals], range))
-    return [note(found.text, volume > 0 && ` The volume is ${short(volume)}.`, ...lacksOf(found, filter),
+    const gaps = listed?.gaps.map(ofGap) ?? [], outside = gaps.filter(gap => !isDuring(gap, range)).length
+    show(marked, ...marks([...gaps, ...withdrawals], range))
+    return [note(found.text, volume > 0 && ` The volume is ${short(volume)}.`,
+      ...lacksOf({ ...found, gaps: Math.max(0, (found.gaps ?? 0) - outside) }, { ...filter, ...between(range[0], range[1]) }),
+      outside > 0 && make('span', {}, ' The log has ', link(count(outside, 'gap'), 'gaps', { symbol: filter.symbol, source: filter.source, ...view.range }), ' before or after this chart.'),
       listed?.more && bad(` Only ${count(listed.gaps.length, 'gap')} are marked: zoom in.`), ...warningsOf(found.warnings, found.withdrawn))]
   }, 3000, 30)
 }

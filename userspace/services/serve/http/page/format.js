@@ -2,6 +2,7 @@
 
 const plain = new Intl.NumberFormat('en', { maximumFractionDigits: 1 })
 const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 })
+const scientific = new Intl.NumberFormat('en', { notation: 'scientific', maximumSignificantDigits: 3 })
 
 /** @typedef {(n: number | null | undefined) => string} Format */
 
@@ -9,7 +10,7 @@ const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignif
 export const number = n => (n == null ? '–' : plain.format(`${n}`))
 
 /** @type {Format} */
-export const short = n => (n == null ? '–' : compact.format(n))
+export const short = n => (n == null ? '–' : (n < 999.5e12 ? compact : scientific).format(n))
 
 /** @type {Format} */
 export const rate = n => (n == null ? '–' : short(n) + '/s')
@@ -80,6 +81,12 @@ export const between = (from, to) =>
 
 /** Today's times have no date. @param {string | null | undefined} time in RFC 3339 */
 export const moment = time => (time ? stamp(unix(time)).replace(clock(Date.now() / 1000).slice(0, 11), '') : '')
+
+/** Puts the node's times in a text into the zone, with all their digits. @param {string} text */
+export const inZone = text => text.replace(/(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(\.\d{9})Z/g, (time, whole, fraction) => {
+  const second = unix(whole + 'Z')
+  return offset(second) === 0 ? time : clock(second).slice(0, 19).replace(' ', 'T') + fraction + offsetText(second)
+})
 
 /** The node's messages begin with a small letter. @param {string} text */
 export const sentence = text => text.replace(/^[a-z]+ /, word => word[0].toUpperCase() + word.slice(1))

@@ -3,8 +3,10 @@ import { bad, link, make, shape, url } from './elements.js'
 import { between, count, moment, seconds, unix } from './format.js'
 
 /** The kind is a class of the style sheet, and the query finds the period in the view of gaps. */
-/** @typedef {{ kind: string, label: string, from: number, to: number, text: string, query: Query }} Period */
+/** @typedef {{ kind: string, label: string, from: number, to: number, text: string, query?: Query }} Period */
 
+/** The kinds of periods, the worst first. */
+export const KINDS = ['open', 'permanent', 'accepted', 'withdrawn', 'removed', 'filled', 'dismissed']
 const LABEL_ROOM = 9 // in hundredths of the axis
 
 /** @param {Gap} g */
@@ -32,7 +34,7 @@ export const ofWithdrawal = w => ({
 export function lacksOf({ gaps, withdrawn }, { symbol, source, from, to, 'time-zone': zone }) {
   /** @param {string} text */
   const listed = text => link(text, 'gaps', { symbol, source, from, to, 'time-zone': zone })
-  return [gaps ? bad(make('span', {}, ' Events may be missing: this time has ', listed(count(gaps, 'gap')), '.')) : '',
+  return [gaps ? bad(make('span', {}, ` Events may be missing: ${from || to ? 'this time' : 'the log'} has `, listed(count(gaps, 'gap')), '.')) : '',
     withdrawn ? bad(make('span', {}, ' It lacks ', listed(count(withdrawn, 'withdrawn event')), '.')) : '']
 }
 
@@ -42,12 +44,18 @@ export function place({ from, to }, [first, last]) {
   return { left, box: { x: left + '%', width: right - left + '%', height: '100%' } }
 }
 
-/** A link for each period of the range. It has its label if no other period is in the way. @param {Period[]} periods @param {number[]} range */
+/** @param {Period} period @param {number[]} range */
+export const isDuring = ({ from, to }, [first, last]) => to >= first && from < last
+
+/**
+ * A mark for each period of the range, the worst on top. It has its label if no other period is in the way.
+ * @param {Period[]} periods @param {number[]} range
+ */
 export function marks(periods, range) {
-  const shown = periods.filter(p => p.to >= range[0] && p.from < range[1]).toSorted((a, b) => a.from - b.from)
-  return shown.map((period, i) => {
+  const shown = periods.filter(p => isDuring(p, range)).toSorted((a, b) => a.from - b.from)
+  return [...shown.entries()].toSorted(([, a], [, b]) => KINDS.indexOf(b.kind) - KINDS.indexOf(a.kind)).map(([i, period]) => {
     const { left, box } = place(period, range), next = shown[i + 1] ? place(shown[i + 1], range).left : 100
-    return shape('a', { class: 'mark ' + period.kind, href: url('#/gaps', period.query) }, shape('title', {}, period.text),
+    return shape('a', { class: 'mark ' + period.kind, href: period.query && url('#/gaps', period.query) }, shape('title', {}, period.text),
       shape('rect', { ...box, class: 'band' }), shape('rect', { ...box, class: 'tab', height: 8 }),
       next - left > LABEL_ROOM && shape('text', { x: box.x, y: 21, dx: 4 }, period.label))
   })

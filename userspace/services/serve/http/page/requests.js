@@ -1,5 +1,7 @@
 // requests.js - asks the node, with the token if there is one. The page sends nothing but GET.
 
+const QUICK_MS = 200 // so much of a turn may be the network's and the browser's time
+
 /** The node has answered with an error. */
 export class Refusal extends Error {
   /** @param {number} status @param {string} message */
@@ -52,21 +54,24 @@ export const parse = text => JSON.parse(text, (key, value, /** @type {{ source?:
 
 /**
  * Works again and again until `signal` ends it, but not in a hidden tab. A turn begins when the last one has ended, so a
- * slow node gets no more requests. The pause is at least `times` as long as the work took, because a query may read
- * much of the log, and the node needs its time for events.
+ * slow node gets no more requests. The pause is at least `times` as long as the work took beyond QUICK_MS, because a query
+ * may read much of the log, and the node needs its time for events. The event `outdated` at `alarm` ends the pause.
  * @param {AbortSignal} signal @param {() => Promise<unknown>} work @param {(error: unknown) => void} failed @param {number} pauseMs
+ * @param {EventTarget} [alarm]
  */
-export async function repeat(signal, work, failed, pauseMs, times = 0) {
+export async function repeat(signal, work, failed, pauseMs, times = 0, alarm = undefined) {
+  let wake = () => {}
+  alarm?.addEventListener('outdated', () => wake())
   while (!signal.aborted) {
     if (document.hidden) {
       await new Promise(resolve => document.addEventListener('visibilitychange', resolve, { once: true }))
       continue
     }
-    const begun = performance.now()
+    const begun = performance.now(), outdated = new Promise(resolve => { wake = () => resolve(0) })
     let pause = pauseMs
     try {
       await work()
-      pause = Math.max(pause, times * (performance.now() - begun))
+      pause = Math.max(pause, times * (performance.now() - begun - QUICK_MS))
     } catch (error) {
       if (signal.aborted) return
       // A failed fetch is a TypeError or a DOMException. So is a mistake in this page, which must not go unseen.
@@ -74,6 +79,6 @@ export async function repeat(signal, work, failed, pauseMs, times = 0) {
       failed(error)
       if (isForbidden(error)) pause = 30000 // each such refusal is a line of the audit trail
     }
-    await new Promise(resolve => setTimeout(resolve, pause))
+    await Promise.race([outdated, new Promise(resolve => setTimeout(resolve, pause))])
   }
 }

@@ -1,6 +1,6 @@
 // view.js - what a view gets: its parameters, a place for its cards, and requests that end when it is left.
 import { loading, make, show, url } from './elements.js'
-import { zone } from './format.js'
+import { stamp, unix, zone } from './format.js'
 import { Refusal, ask, parse, reason, repeat } from './requests.js'
 
 const QUERY_MS = 70000 // the node ends a query after a minute
@@ -69,7 +69,8 @@ export class View {
   }
 
   /**
-   * Keeps `body` current. A refusal takes its place. If the node is silent, the last figures stay.
+   * Keeps `body` current. A refusal takes its place. If the node is silent, the last figures stay. The event `outdated` at
+   * `body` renews it at once.
    * @param {Element} body @param {() => Promise<Child[] | void>} draw
    */
   watch(body, draw, pauseMs = 3000, times = 10) {
@@ -81,27 +82,39 @@ export class View {
       isDrawn = true
     }, error => {
       if (error instanceof Refusal || !isDrawn) show(body, make('p', { class: 'error', role: 'alert' }, reason(error)))
-    }, pauseMs, times)
+    }, pauseMs, times, body)
+  }
+
+  /** Replaces the unchanged clock times among a form's values by their moments, which another zone does not move. @param {Record<string, string>} values */
+  async pinTimes(values) {
+    const bounds = await this.bounds().catch(() => ({ from: undefined, to: undefined })) // the view shows what is wrong
+    for (const name of /** @type {const} */ (['from', 'to']))
+      if (/\d:\d\d/.test(values[name]) && values[name] === shownTime(this.query[name] ?? '')) values[name] = bounds[name] ?? values[name]
   }
 
   /** A form whose values are the view's parameters. @param {Field[]} fields @param {string} action */
   form(fields, action = 'Find') {
     const form = make('form', {}, ...fields.map(field => control(field, field === ZONE ? zone : this.query[field.name] ?? '')), make('button', { class: 'primary' }, action))
-    form.addEventListener('submit', event => {
+    form.addEventListener('submit', async event => {
       event.preventDefault()
       const values = Object.fromEntries([...new FormData(form)].map(([key, value]) => [key, String(value)]))
+      if (ZONE.name in values && values[ZONE.name] !== zone) await this.pinTimes(values)
+      if (this.signal.aborted) return
       if (values[ZONE.name] === '') sessionStorage.removeItem('zone')
       // An address with times names their zone, so that it shows the same to everybody.
       if (values[ZONE.name] === zone && !values.from && !values.to) delete values[ZONE.name]
       this.go(values)
     })
     form.addEventListener('change', ({ target }) => {
-      if (target instanceof HTMLInputElement && target.type === 'checkbox') form.requestSubmit()
+      if (target instanceof Element && target.matches('select, [type=checkbox]')) form.requestSubmit()
     })
     this.card('').append(form)
     return form
   }
 }
+
+/** A moment in UTC is shown in the page's zone, unless that would lose digits. @param {string} text */
+const shownTime = text => (/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{3}0*)?Z$/.test(text) && unix(text) >= 0 ? stamp(unix(text)).replace('.000', '') : text)
 
 /** The first of the choices is the default. @param {Field} field @param {string} value */
 function control({ name, label, hint, choices, kind }, value) {
@@ -109,5 +122,5 @@ function control({ name, label, hint, choices, kind }, value) {
   return make('label', { class: kind }, label, choices
     ? make('select', { name }, ...[...new Set([...choices, value || choices[0]])].map((choice, i) =>
       make('option', { value: i > 0 ? choice : '', selected: choice === value }, choice)))
-    : make('input', { name, value, placeholder: hint, spellcheck: 'false', autocapitalize: 'off', autocomplete: 'off' }))
+    : make('input', { name, value: kind === 'time' ? shownTime(value) : value, placeholder: hint, spellcheck: 'false', autocapitalize: 'off', autocomplete: 'off' }))
 }

@@ -1,7 +1,7 @@
 // events.js - finds events, draws the chart of a symbol, and downloads what was found.
 import { LENGTHS, candles, warningsOf } from '../candles.js'
 import { bad, button, link, loading, make, mono, note, show, table, url, why } from '../elements.js'
-import { bytes, count, kindOf, moment, sentence, zone, zoned } from '../format.js'
+import { bytes, count, kindOf, moment, number, sentence, zone, zoned } from '../format.js'
 import { follow, past, perSecond } from '../metrics.js'
 import { lacksOf } from '../periods.js'
 import { Refusal, ask, parse, reason } from '../requests.js'
@@ -100,18 +100,21 @@ async function similar(view, filter) {
 
 /**
  * Keeps the number of events current. Counting may read much more than a page does, so the table neither waits for it nor fails with it.
+ * If the number of withdrawn events changes, the chart and the table follow at once.
  * @param {import('../view.js').View} view @param {Element} total @param {Query} filter @param {() => boolean} isSampled
  */
 function watchTotal(view, total, filter, isSampled) {
-  let isCounted = false
+  /** @type {{ withdrawn?: number } | undefined} */
+  let last
   total.append('Counting …')
   view.watch(total, async () => {
-    if (isCounted && view.query.paused) return
+    if (last && view.query.paused) return
     if (isSampled()) return []
     try {
-      const [{ events: n }] = (await view.json('/events', { ...filter, count: 'true', timeout: ASIDE_TIMEOUT_S })).counts
-      isCounted = true
-      return [make('b', {}, count(n, 'event') + '.'), ...(n === 0 ? await similar(view, filter) : [])]
+      const { counts: [{ events: n }], withdrawn } = await view.json('/events', { ...filter, count: 'true', timeout: ASIDE_TIMEOUT_S })
+      if (last && withdrawn !== last.withdrawn) view.root.querySelectorAll('#bars, #found').forEach(part => part.dispatchEvent(new Event('outdated')))
+      last = { withdrawn }
+      return [make('b', {}, count(n, 'event') + '.'), withdrawn && bad(` ${number(withdrawn)} withdrawn.`), ...(n === 0 ? await similar(view, filter) : [])]
     } catch (error) {
       if (!(error instanceof Refusal)) throw error
       return [`The events are not counted. ${sentence(reason(error))}`]

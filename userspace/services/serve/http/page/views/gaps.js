@@ -1,21 +1,25 @@
-// gaps.js - whether a range is complete: a timeline for each source, and its gaps and withdrawals one by one.
+// gaps.js - whether a range is complete: a timeline for each source and each producer, and the gaps and withdrawals one by one.
+// The node does not know which sources a producer sends. So a producer's gap concerns every source, and its batches vouch for none.
 import { bad, link, make, note, shape, show, table, tiles } from '../elements.js'
 import { clock, count, iso, moment, number, unix, zone, zoned } from '../format.js'
-import { amountOf, around, marks, ofGap, ofWithdrawal, place, stateOf } from '../periods.js'
+import { Metrics } from '../metrics.js'
+import { KINDS, amountOf, around, marks, ofGap, ofWithdrawal, place, stateOf } from '../periods.js'
 import { Refusal } from '../requests.js'
 import { RANGE } from '../view.js'
 
 /** @typedef {import('../view.js').View} View */
-/** @typedef {{ events?: number, tracked: { from: number, to: number }[], periods: import('../periods.js').Period[] }} Lane */
+/** @typedef {import('../periods.js').Period} Period */
+/** `shared` has the gaps of other lanes that may lack this lane's events. */
+/** @typedef {{ events?: number, tracked: { from: number, to: number }[], periods: Period[], shared: Period[] }} Lane */
 
 const ROWS = 200
 const DAY_S = 86400
 const COUNT_TIMEOUT_S = 5
 const UNKNOWN = '(unknown)'
-/** The kinds of periods, the worst first. The first four lack events. */
-const KINDS = ['open', 'permanent', 'accepted', 'withdrawn', 'filled', 'dismissed']
+/** No stream has this source, so the gaps that concern it concern every source. */
+const ANY_SOURCE = '(any)'
 /** @param {string} kind */
-const lacksEvents = kind => KINDS.indexOf(kind) < 4
+const lacksEvents = kind => KINDS.indexOf(kind) <= KINDS.indexOf('withdrawn')
 
 /** The events of each source. The gaps are shown without them, too. @param {View} view @param {Query} query */
 async function countSources(view, query) {
@@ -29,18 +33,27 @@ async function countSources(view, query) {
   }
 }
 
-/** The sources that have an event in this nanosecond. @param {View} view @param {string} [time] with nine decimals */
-async function sourcesAt(view, time) {
-  if (!time) return []
-  const next = Number(time.slice(20, 29)) + 1
-  const to = iso(unix(time.slice(0, 19) + 'Z') + Math.floor(next / 1e9)).slice(0, 20) + String(next % 1e9).padStart(9, '0') + 'Z'
-  return (await countSources(view, { from: time, to, 'as-sent': 'true' })).counts.map(({ source }) => source)
-}
-
-/** The node keeps no sources for a producer, but both ends of a gap or a run are times of its events. @param {View} view @param {Gap | Run} item */
-async function sourcesOfProducer(view, { from, to }) {
-  const before = await sourcesAt(view, from), after = await sourcesAt(view, to), both = before.filter(source => after.includes(source))
-  return [both, [...new Set([...before, ...after])]].find(sources => sources.length > 0) ?? [UNKNOWN]
+/**
+ * Retention and prunes may have removed what was stored until `stored`. Those events have no timestamp after `stamped`.
+ * @param {View} view @param {Map<number, number>} beginnings when the log's oldest event was stored, by the log's first index
+ */
+async function removal(view, beginnings) {
+  /** @type {[Settings, string]} */
+  const [{ settings }, metrics] = await Promise.all([view.json('/settings'), view.ask('/metrics').then(answer => answer.text())])
+  /** @param {RegExp} keys */
+  const values = keys => settings.filter(({ key }) => keys.test(key)).map(({ value }) => Number(value)).filter(value => value > 0)
+  const first = new Metrics(metrics).sum('log_first_index')
+  if (first > 1 && !beginnings.has(first)) {
+    try {
+      const [oldest] = (await view.json('/events', { order: 'log', limit: 1, timeout: COUNT_TIMEOUT_S })).events
+      if (oldest) beginnings.set(first, unix(oldest.recordTime))
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error
+    }
+  }
+  const now = Date.now() / 1000, pruned = first > 1 ? beginnings.get(first) ?? now : -Infinity
+  const stored = Math.max(pruned, ...values(/^retention\.days/).map(age => now - age * DAY_S))
+  return { stored, stamped: stored + (values(/^skew\.future_ms$/)[0] ?? 0) / 1000 }
 }
 
 /** A stream's name begins with its source, which may have slashes itself. @param {string} stream @param {string[]} sources */
@@ -64,39 +77,62 @@ function rangeOf({ from, to }, listed, runs) {
   return [from ? unix(from) : Math.floor(Math.min(recent, ...listed.map(g => unix(g.from)).filter(time => time > DAY_S))), end]
 }
 
-/** @param {View} view @param {Map<string, string[]>} producers their sources, as far as they were looked up */
-async function load(view, producers) {
+/**
+ * Draws a run, and marks the part that may be removed. A stream begins with a report, which comes later than its events.
+ * @param {Lane} lane @param {Run} run @param {Awaited<ReturnType<typeof removal>>} removed @param {number[]} range
+ */
+function track(lane, run, { stored, stamped }, range) {
+  const { from, to } = spanOf(run), isKept = !run.unit && unix(run.began) > stored
+  lane.tracked.push({ from, to })
+  if (!isKept && Math.max(from, range[0]) <= stamped)
+    lane.periods.push({ kind: 'removed', label: '', from, to: Math.min(to, stamped), text: 'Retention or a prune may have removed these events' })
+}
+
+/** @param {View} view @param {Map<number, number>} beginnings for removal() */
+async function load(view, beginnings) {
   const { source, symbol, producer } = view.query, filter = { source, symbol, producer, ...view.range }
-  /** @type {[Gaps, Gaps, Gaps & { runs: Run[] }]} */
-  const [open, closed, tracked] = await Promise.all([view.json('/gaps', { ...filter, show: 'open' }), view.json('/gaps', { ...filter, show: 'closed' }),
-    view.json('/gaps', { ...filter, show: 'runs' })])
+  /** @type {[Gaps, Gaps, Gaps & { runs: Run[] }, Gaps]} */
+  const answers = await Promise.all([view.json('/gaps', { ...filter, show: 'open' }), view.json('/gaps', { ...filter, show: 'closed' }),
+    view.json('/gaps', { ...filter, show: 'runs' }), view.json('/gaps', { ...filter, source: ANY_SOURCE })])
+  const [open, closed, tracked, ofAnySource] = answers
   const listed = [...open.gaps, ...closed.gaps], range = rangeOf(open, listed, tracked.runs)
   const runs = tracked.runs.filter(run => !isMarker(run) && spanOf(run).to >= range[0] && spanOf(run).from < range[1])
   const counted = await countSources(view, { source, symbol, from: iso(range[0]), to: iso(range[1]) }), names = counted.counts.map(c => c.source)
-  for (const item of [...listed, ...runs])
-    if (!item.unit && !producers.has(item.producer)) producers.set(item.producer, await sourcesOfProducer(view, item))
+  const removed = await removal(view, beginnings)
+  /** @type {Map<string, Lane>[]} */
+  const [sources, producers] = [new Map(), new Map()]
+  /** @param {Map<string, Lane>} lanes */
+  const lane = (lanes, name = UNKNOWN) => lanes.get(name) ?? /** @type {Lane} */ (lanes.set(name, { tracked: [], periods: [], shared: [] }).get(name))
   /** @param {Gap | Run} item */
-  const sourcesOf = item => (item.unit ? [sourceOfStream(item.producer, names)] : producers.get(item.producer) ?? [])
-  /** @type {Map<string, Lane>} */
-  const lanes = new Map()
-  const lane = (name = UNKNOWN) => lanes.get(name) ?? /** @type {Lane} */ (lanes.set(name, { tracked: [], periods: [] }).get(name))
-  for (const g of listed) for (const name of sourcesOf(g)) lane(name).periods.push(ofGap(g))
-  for (const run of runs) for (const name of sourcesOf(run)) if (!source || name === source || lanes.has(name)) lane(name).tracked.push(spanOf(run))
-  // With a producer, the other producers' gaps are not listed, so nothing can be said about their sources.
-  for (const { source: name, events } of counted.counts) if (!producer || lanes.has(name)) lane(name).events = events
-  const withdrawals = (counted.withdrawals ?? []).filter(w => !producer || lanes.has(w.source ?? UNKNOWN))
-  for (const w of withdrawals) lane(w.source).periods.push(ofWithdrawal(w))
-  return { totals: open.totals, listed, range, lanes, withdrawals, sourcesOf, refusal: counted.refusal, more: open.more || closed.more || tracked.more }
+  const sourceOf = item => (item.unit ? sourceOfStream(item.producer, names) : undefined)
+  /** @param {Gap | Run} item */
+  const laneOf = item => (item.unit ? lane(sources, sourceOf(item)) : lane(producers, item.producer))
+  for (const g of listed) laneOf(g).periods.push(ofGap(g))
+  for (const run of runs) if (!source || !run.unit || sourceOf(run) === source) track(laneOf(run), run, removed, range)
+  // With a producer, the other producers' gaps are not listed, so nothing can be said about the sources.
+  for (const { source: name, events } of counted.counts) if (!producer || sources.has(name)) lane(sources, name).events = events
+  const withdrawals = (counted.withdrawals ?? []).filter(w => !producer || sources.has(w.source ?? UNKNOWN))
+  for (const w of withdrawals) lane(sources, w.source).periods.push(ofWithdrawal(w))
+  for (const [name, { shared }] of sources) shared.push(...ofAnySource.gaps.filter(g => sourceOf(g) !== name).map(ofGap))
+  const more = answers.some(answer => answer.more), isBehind = answers.some(answer => answer.note)
+  // The node has merged the gaps or withdrawals of several lanes.
+  const isMerged = [sources.get(UNKNOWN), producers.get('*')].some(merged => merged?.periods.some(p => lacksEvents(p.kind)))
+  return {
+    totals: open.totals, listed, range, sources, producers, withdrawals, sourceOf, refusal: counted.refusal, more, isBehind,
+    isPartial: more || isBehind || isMerged || Boolean(counted.refusal)
+  }
 }
 
-/** @param {Lane} lane @param {boolean} isPartial the source may lack events that its lane does not show */
-function verdict({ periods, tracked }, isPartial) {
+/** @param {Lane} lane @param {boolean} isPartial it may lack events that it does not show @param {string} whole the verdict if nothing is missing */
+function verdict({ periods, shared, tracked }, isPartial, whole) {
   const lacking = KINDS.filter(lacksEvents).flatMap(kind => {
     const n = periods.filter(p => p.kind === kind).length
     return n > 0 ? count(n, kind === 'withdrawn' ? 'withdrawal' : kind + ' gap') : []
   })
+  if (shared.length > 0) lacking.push('may lack events in ' + count(shared.length, 'gap'))
   if (lacking.length > 0) return bad(lacking.join(', '))
-  return isPartial ? 'not known' : tracked.length > 0 ? make('span', { class: 'good' }, 'complete where tracked') : 'not tracked'
+  if (periods.some(p => p.kind === 'removed')) return 'events may have been removed'
+  return isPartial ? 'not known' : tracked.length > 0 ? make('span', { class: 'good' }, whole + ' where tracked') : 'not tracked by source'
 }
 
 /** Links to whole days. @param {View} view @param {number} time in the day that is shown */
@@ -109,35 +145,39 @@ function days(view, time) {
 }
 
 /** @param {View} view @param {Awaited<ReturnType<typeof load>>} found */
-function timelines(view, { lanes, range, listed, refusal, more }) {
+function timelines(view, { sources, producers, range, refusal, more, isBehind, isPartial }) {
   const ticks = [0, 1, 2, 3, 4].map(i => clock(range[0] + i * (range[1] - range[0]) / 4))
-  const isPartial = more || Boolean(refusal) || Boolean(lanes.get(UNKNOWN)?.periods.some(p => lacksEvents(p.kind)))
   const legend = ['tracked', ...KINDS].map(kind => make('span', { class: 'key ' + kind }, kind))
+  /** @param {Map<string, Lane>} lanes @param {string} prefix of their names @param {string} whole for verdict() */
+  const draw = (lanes, prefix, whole) => [...lanes].toSorted(([a], [b]) => a.localeCompare(b)).map(([name, lane]) => make('div', { class: 'lane' },
+    make('div', {}, prefix, make('b', {}, name), lane.events !== undefined && ' ', lane.events !== undefined &&
+      link(count(lane.events, 'event'), 'events', { source: name, symbol: view.query.symbol, ...view.range }), note(verdict(lane, isPartial, whole))),
+    shape('svg', { class: 'timeline' }, ...lane.tracked.map(span => shape('rect', { ...place(span, range).box, class: 'tracked' })),
+      ...marks([...lane.periods, ...lane.shared], range))))
   return [make('div', { class: 'tools' }, make('p', { class: 'note keys' }, ...legend), days(view, view.query.from ? range[0] : range[1] - 1)),
+    isBehind && note(bad('This node may be behind its cluster, and so may not know all gaps. Open the console of another node.')),
     refusal && note(bad(`Withdrawals and untracked sources are left out: ${refusal}`)),
     more && note(bad('There is more than can be shown. Choose a source, a symbol or a shorter range.')),
-    lanes.size === 0 ? make('p', { class: 'empty' }, 'This range has no events.') : make('div', { class: 'lanes' },
-      ...[...lanes].toSorted(([a], [b]) => a.localeCompare(b)).map(([name, lane]) => make('div', { class: 'lane' },
-        make('div', {}, make('b', {}, name), lane.events !== undefined && ' ', lane.events !== undefined &&
-          link(count(lane.events, 'event'), 'events', { source: name, symbol: view.query.symbol, ...view.range }), note(verdict(lane, isPartial))),
-        shape('svg', { class: 'timeline' }, ...lane.tracked.map(span => shape('rect', { ...place(span, range).box, class: 'tracked' })), ...marks(lane.periods, range)))),
+    sources.size + producers.size === 0 ? !isPartial && make('p', { class: 'empty' }, 'Nothing was found in this range.') : make('div', { class: 'lanes' },
+      ...draw(sources, '', 'complete'), ...draw(producers, 'producer ', 'all batches arrived'),
       make('div', { class: 'lane' }, note(zoned('Time')),
         make('div', { class: 'ticks' }, ...ticks.map(tick => make('span', {}, tick.slice(11, 19), make('br'), tick.slice(0, 10)))))),
-    listed.some(g => !g.unit && lacksEvents(stateOf(g))) &&
-      note("A producer's gap is drawn at the source of the events beside it. A batch may have any source, so queries of all sources warn of it.")]
+    !view.query.from && note(`Sources without events since ${moment(iso(range[0]))} are left out. Enter From to see them.`),
+    producers.size > 0 && note("A producer's batches may have any source, so its open and accepted gaps are drawn at every source.")]
 }
 
 /** @param {View} view @param {Awaited<ReturnType<typeof load>>} found */
-function lists(view, { listed, withdrawals, totals, sourcesOf }) {
+function lists(view, { listed, withdrawals, totals, sourceOf, isBehind }) {
   const sorted = listed.toSorted((a, b) => KINDS.indexOf(stateOf(a)) - KINDS.indexOf(stateOf(b)) || unix(b.to) - unix(a.to))
   /** @param {Gap | Withdrawal} period @param {string} [source] */
   const events = (period, source) => link('of that time', 'events', { symbol: view.query.symbol, source: source === UNKNOWN ? '' : source, ...around(period) })
-  return [table(sorted.slice(0, ROWS), totals.received + totals.streams > 0 ? 'This range has no gap.' : 'No tracked producer has sent a batch. The setting gaps.producers names them.', [
-    ['Source', g => sourcesOf(g).join(', ')], ['Producer or stream', g => g.producer], ['Run', g => (g.unit ? '–' : g.run), 'number'],
+  const none = totals.received + totals.streams > 0 ? 'This range has no gap.' : 'No tracked producer has sent a batch. The setting gaps.producers names them.'
+  return [table(sorted.slice(0, ROWS), isBehind ? '' : none, [
+    ['Source', g => sourceOf(g) ?? 'any'], ['Producer or stream', g => g.producer], ['Run', g => (g.unit ? '–' : g.run), 'number'],
     ['First', g => (g.unit === 'ms' ? '–' : g.first), 'number'], ['Last', g => (g.unit === 'ms' ? '–' : g.last), 'number'], ['Missing', amountOf, 'number'],
     [zoned('From'), g => moment(g.from), 'number'], ['To', g => moment(g.to), 'number'],
     ['State', g => make('span', { class: 'key ' + stateOf(g) }, stateOf(g), g.acceptedBy && ' by ' + g.acceptedBy)],
-    ['Events', g => events(g, sourcesOf(g).length === 1 ? sourcesOf(g)[0] : ''), 'number']]),
+    ['Events', g => events(g, sourceOf(g)), 'number']]),
   sorted.length > ROWS && note(`These are ${ROWS} of ${number(sorted.length)}. "sluice gaps" lists all.`),
   table(withdrawals, '', [['Source', w => w.source ?? 'several'], ['Withdrawal', w => w.number ?? 'several', 'number'], ['Not replaced', w => count(w.events, 'event'), 'number'],
     [zoned('From'), w => moment(w.from), 'number'], ['To', w => moment(w.to), 'number'], ['Events', w => events(w, w.source), 'number']])]
@@ -146,11 +186,11 @@ function lists(view, { listed, withdrawals, totals, sourcesOf }) {
 /** @param {View} view */
 export function gaps(view) {
   view.form([{ name: 'source', label: 'Source' }, { name: 'symbol', label: 'Symbol' }, { name: 'producer', label: 'Producer or stream' }, ...RANGE])
-  const producers = new Map(), top = view.card('Sources'), body = view.card('Gaps and withdrawals', 'optional'), sums = view.card('Since the log began', 'optional')
+  const beginnings = new Map(), top = view.card('Sources and producers'), body = view.card('Gaps and withdrawals', 'optional'), sums = view.card('Since the log began', 'optional')
   view.watch(top, async () => {
-    const found = await load(view, producers), { totals } = found
+    const found = await load(view, beginnings), { totals } = found
     show(body, ...lists(view, found))
-    show(sums, tiles([['Batches received', number(totals.received)], ['Recovered', number(totals.recovered)],
+    show(sums, !found.isBehind && tiles([['Batches received', number(totals.received)], ['Recovered', number(totals.recovered)],
       ['Missing', totals.missing > 0 ? bad(number(totals.missing)) : '0'], ['Accepted as lost', number(totals.accepted)], ['Open gaps', number(totals.open)],
       ['Permanent among them', number(totals.permanentGaps)]]))
     return timelines(view, found)

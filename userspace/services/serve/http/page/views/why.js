@@ -1,5 +1,6 @@
 // why.js - the life of one event, as `sluice why` tells it.
 import { badge, facts, link, make, mono, note, show } from '../elements.js'
+import { inZone } from '../format.js'
 
 /** @param {import('../view.js').View} view */
 export function story(view) {
@@ -16,10 +17,10 @@ export function story(view) {
     if (answer.found && !members.hasChildNodes()) {
       const event = await view.json('/events/' + answer.ingestionId).catch(() => ({}))
       const list = Object.entries(event)
-      show(members, list.length > 0 && facts(list.map(([name, value]) => [name, mono(typeof value === 'string' ? value : JSON.stringify(value))])))
+      show(members, list.length > 0 && facts(list.map(([name, value]) => [name, mono(/time(stamp)?$/i.test(name) ? inZone(String(value)) : typeof value === 'string' ? value : JSON.stringify(value))])))
     }
-    return [make('p', { class: 'lead' }, badge(answer.verdict), ' ', answer.summary),
-      make('ol', { class: 'story' }, ...answer.story.map(({ topic, text }) => make('li', {}, make('b', {}, topic), make('span', {}, text)))),
+    return [make('p', { class: 'lead' }, badge(answer.verdict), ' ', inZone(answer.summary)),
+      make('ol', { class: 'story' }, ...answer.story.map(({ topic, text }) => make('li', {}, make('b', {}, topic), make('span', {}, inZone(text))))),
       Boolean(answer.rules?.length) && note(link('Show its executions step by step', 'execution', { id: answer.ingestionId }))]
   }, 10000)
 }
