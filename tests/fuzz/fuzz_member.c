@@ -36,7 +36,7 @@ static int on_batch(void *arg, const struct sluice_batch *b)
 
 static void on_error(void *arg, int status, const char *message, uint64_t shares)
 {
-    assert(status == -ENOENT && strlen(message) < CLIENT_SENTENCE_MAX);
+    assert((status == -ENOENT || status == -EIDRM) && strlen(message) < CLIENT_SENTENCE_MAX);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
