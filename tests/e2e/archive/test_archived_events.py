@@ -158,7 +158,8 @@ def test_new_leader(s3):
     wait_until(lambda: cluster.leader() is new, "the new node leads")
     for node in (new, cluster[1]):
         expect_duplicates(node, first)
-    stored(new.port, [trade("new", b"%d" % i, i) for i in range(100)])
+    # These are as late as the archived events of their source, so they continue those averages.
+    stored(new.port, [trade("old", b"%d" % i, i, when=BEGUN_NS + i * 10**8) for i in range(EVENTS, EVENTS + 100)])
     reached(new, "indexed")  # it may have made an index before it had the stubs
     expect_same_scores(scored(new), scored(cluster[1]))
     cluster.stop()
