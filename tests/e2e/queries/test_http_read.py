@@ -265,7 +265,7 @@ def test_described():
             if query.startswith("quote-age-max="):
                 query += "&with-quote=true&columns=price"
             url = target + ("?" + query if query else "")
-            for kind in operation["responses"]["200"]["content"]:
+            for kind in resolve(operation["responses"]["200"])["content"]:
                 if "format=" in query and kind != "application/json":
                     continue
                 if "decimals=" in query and "apache" not in kind:
@@ -281,10 +281,11 @@ def test_described():
     for name in ("query_flags.h", "http/parameters.c"):
         with open(os.path.join(ROOT, "userspace/services/serve", name), encoding="utf-8") as source:
             text = source.read().replace("ANY_QUERY", "NOT_BOOK | BOOK").replace("NOT_BOOK", "EVENTS | BARS | LATEST")
+        text = text.replace("WATCH_LIST_PARAMETER", '"symbols-file"')
         table += re.findall(r'ROW\(([A-Z |]+), "([\w-]+)"', text)
     for path, group in (("/events", "EVENTS"), ("/bars", "BARS"), ("/subscribe", "SUBSCRIBE"), ("/latest", "LATEST"),
                         ("/book", "BOOK")):
-        parameters = map(resolve, api["paths"][path]["get"]["parameters"])
+        parameters = [resolve(p) for operation in api["paths"][path].values() for p in operation["parameters"]]
         expect_equal(sorted(p["name"] for p in parameters if p["in"] == "query"),
                      sorted(name for groups, name in table if group in groups.split(" | ")), "parameters of " + path)
 
