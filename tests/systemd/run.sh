@@ -259,7 +259,8 @@ exits 0 inside sh -ec 'cd /root
   sluice deploy install prod/hosts/ams1.example.org --host ams1.example.org
   sluice deploy install prod/hosts/ams1.example.org --host ams1.example.org
   systemctl is-enabled sluiced'
-expect "$(status role)" waiting 'role of a node that is of no cluster yet'
+exits 1 sluice status --json # a node without a cluster takes no events
+expect "$(json "$work/out" role)" waiting 'role of a node that is of no cluster yet'
 done_with "one of six nodes: it reads its key, makes its directory, and waits for the others"
 
 exits 0 inside dpkg -r sluice
