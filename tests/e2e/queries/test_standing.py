@@ -291,3 +291,16 @@ def test_a_node_of_0_8() -> None:
     with m.node:
         expect_equal([e["id"] for e in m.command({"latest": "true", "type": "trade"})], ["a"], "the last trade")
         expect_equal(m.node.cli("query", "--symbol", "OLD").stderr, b"", "warnings")
+
+
+def test_segments_of_other_types_are_not_read() -> None:
+    """as after loading a day's trades, and then its quotes"""
+    def event(n: int, **detail: Any) -> Any:
+        return ev.Event(source="s", id=b"%d" % n, symbol="A", timestamp_ns=BEGIN_NS + n % 10 * S, **detail)
+
+    m = Market("types")
+    with m.node:
+        m.store([event(n, type=ev.TRADE, trade=ev.Trade(price=1, size=1)) for n in range(10)])
+        m.store([event(n, type=ev.QUOTE, quote=ev.Quote(bid_price=1, bid_size=1)) for n in range(10, 60000)])
+        wait_until(lambda: len(glob.glob(m.node.data + "/log/*.idx")) >= 3, "segments have indexes")
+        expect_equal(len(m.command({"type": "trade", "scan-max": 25000})), 10, "the trades")

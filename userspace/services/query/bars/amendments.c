@@ -249,7 +249,7 @@ static int has_any(struct making *m, struct opened *o, uint64_t from_ns, uint64_
     struct reading r = { .making = m, .part = o, .from_ns = from_ns, .to_ns = to_ns };
     int e = 0;
 
-    if (memchr(o->kinds, 1, o->index->header.kinds) != NULL)
+    if (opened_wants_any(o))
         e = query_rows(&m->query, o->index, read_row, &r);
     *ret = r.has_any;
     return e;

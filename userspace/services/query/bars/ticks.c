@@ -364,16 +364,11 @@ static int add_row(void *arg, uint32_t row)
     return e;
 }
 
-static bool wants_any_kind(const struct opened *o)
-{
-    return memchr(o->kinds, 1, o->index->header.kinds) != NULL;
-}
-
 /* Gets a->patch for a part whose bars include unwanted trades. Only parts with withdrawals get
  * one. */
 static int find_patch(struct adding *a, const struct opened *o, struct whole_minutes minutes)
 {
-    if (minutes.from_ns >= minutes.to_ns || !wants_any_kind(o) ||
+    if (minutes.from_ns >= minutes.to_ns || !opened_wants_any(o) ||
         !withdrawn_meets(query_withdrawn(&a->making->query), o->part->first, o->part->next - 1))
         return 0;
     return patch_get(a->making, o, minutes, &a->patch);
@@ -389,7 +384,7 @@ static int check_traits(struct adding *a, const struct opened *o, uint64_t from_
         return row_kinds_open(&a->kinds, a->making, o, from_ns, to_ns)
                    ?: row_kinds_suffice(&a->kinds, ret);
     *ret = part_has_frames(o->part);
-    const int e = *ret && wants_any_kind(o) ? making_conditions(a->making) : 0;
+    const int e = *ret && opened_wants_any(o) ? making_conditions(a->making) : 0;
 
     return MIN(e, 0);
 }
@@ -439,7 +434,7 @@ static int summary_suffices(void *arg, const struct opened *o, bool *ret)
     if (next_stale(a->making, first).minute <= o->part->time_max / INDEX_MINUTE_NS)
         return 0;
     if (o->part->segment.tier == SEALED_PACKED && !index_has_traits(o->index) &&
-        wants_any_kind(o) && a->rechecked + o->part->events <= RECHECKED_EVENTS_MAX) {
+        opened_wants_any(o) && a->rechecked + o->part->events <= RECHECKED_EVENTS_MAX) {
         a->rechecked += o->part->events;
         return 0;
     }
@@ -450,7 +445,7 @@ static int add_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_n
 {
     struct adding *a = arg;
 
-    if (!wants_any_kind(o))
+    if (!opened_wants_any(o))
         return 0;
     a->part = o;
     a->from_ns = from_ns;

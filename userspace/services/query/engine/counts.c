@@ -182,8 +182,8 @@ static int count_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to
     bool local = c->group != GROUP_NONE && c->group != GROUP_MINUTE;
     int e;
 
-    if (o->kinds != NULL && memchr(o->kinds, 1, h->kinds) == NULL)
-        return 0; /* the part has none of the wanted types and sources */
+    if (!opened_wants_any(o))
+        return 0;
     c->part = o;
     c->from_ns = from_ns;
     c->to_ns = to_ns;

@@ -450,8 +450,8 @@ bool run_excludes(struct run *r, struct part *part)
         return false;
     if (opened_init(&o, r, part) < 0)
         symbol = true;
-    else if (o.kinds != NULL)
-        kind = memchr(o.kinds, 1, o.index->header.kinds) != NULL;
+    else
+        kind = opened_wants_any(&o);
     symbol = symbol || query_has_row(q, o.index) != 0;
     opened_fini(&o);
     return !symbol || !kind;
@@ -656,7 +656,8 @@ int selection_open(struct selection *s, struct run *r, struct part *part, struct
     s->in = in != NULL ? in : &s->own;
     if (in == NULL)
         e = opened_init(&s->own, r, part);
-    if (e == 0 && is_watched && s->in->watched == NULL)
+    s->has_none = e == 0 && !opened_wants_any(s->in);
+    if (e == 0 && is_watched && !s->has_none && s->in->watched == NULL)
         e = opened_error(s->in, r, find_watched(s->in, r->query));
     s->watched = is_watched ? s->in->watched : NULL;
     s->from_ns = from_ns;
@@ -664,7 +665,7 @@ int selection_open(struct selection *s, struct run *r, struct part *part, struct
     fetch_init(&s->fetch, part, &s->in->of, &r->buffer);
     if (e == 0 && s->in->index == NULL)
         listed_open(s, newest_first);
-    else if (e == 0)
+    else if (e == 0 && !s->has_none)
         e = opened_error(s->in, r,
                          index_cursor_open(&s->cursor, s->in->index, row,
                                            newest_first ? to_ns - 1 : from_ns, newest_first));
@@ -727,6 +728,8 @@ int selection_next(struct selection *s, struct run *r)
     const struct index_event *event;
     int e;
 
+    if (s->has_none)
+        return 0;
     if (s->in->index == NULL)
         return listed_next(s, r);
     while ((e = index_cursor_next(&s->cursor, &event)) == 1) {

@@ -5,6 +5,8 @@
 #ifndef SLUICE_STORE_QUERY_SELECTION_H
 #define SLUICE_STORE_QUERY_SELECTION_H
 
+#include <string.h>
+
 #include "query/engine/fetch.h"
 #include "query/engine/symbols.h"
 
@@ -80,6 +82,11 @@ static inline bool opened_wants(const struct opened *o, uint32_t kind)
     return o->kinds == NULL || o->kinds[kind] != 0;
 }
 
+static inline bool opened_wants_any(const struct opened *o)
+{
+    return o->kinds == NULL || memchr(o->kinds, 1, o->index->header.kinds) != NULL;
+}
+
 /* Does a division hide this event of the part's index? o->divided must not be NULL. */
 bool opened_hides(const struct opened *o, const struct index_event *event);
 
@@ -111,6 +118,7 @@ struct selection {
     struct opened own, *in;
     struct fetch fetch;
     uint64_t from_ns, to_ns;
+    bool has_none;       /* of the wanted kinds, so its list is not read */
     const bool *watched; /* the part's, if the list of all is read for a watch list */
     struct index_cursor cursor;
     struct index_event at;
