@@ -2,8 +2,8 @@
  * fuzz_http_parameters.c - any text after the '?' of a request, and any path of an event or a view.
  *
  * The first byte selects the route: see the end of this file. An input that begins with a slash is
- * the path of a view, with its query. A query's body begins at the first line end. An accepted query is inside its limits, and a refusal has a
- * sentence.
+ * the path of a view, with its query. A query's body begins at the first line end. An accepted
+ * query is inside its limits, and a refusal has a sentence.
  */
 #include <assert.h>
 #include <errno.h>

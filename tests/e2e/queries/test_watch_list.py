@@ -32,7 +32,7 @@ def history(r: random.Random) -> list[Any]:
     """Every symbol has cancels, and trades that a second source repeats, so that no search can name its symbols."""
     events = []
     for n in range(6000):
-        head = {"id": b"%d" % n, "symbol": r.choice(SYMBOLS), "timestamp_ns": BEGIN_NS + r.randrange(3600 * S)}
+        head: Row = {"id": b"%d" % n, "symbol": r.choice(SYMBOLS), "timestamp_ns": BEGIN_NS + r.randrange(3600 * S)}
         trade = ev.Trade(price=r.randrange(1, 99), size=r.randrange(1, 999), venue="XNYS", trade_id=str(n))
         if n % 3 == 0:
             events.append(ev.Event(type=ev.QUOTE, source="a", **head, quote=ev.Quote(
