@@ -449,6 +449,8 @@ def questions():
     assert bars.to_polars()["vwap"].to_list()[:2] == [10, 12]
     assert client.bars("A&B", "1h", price="spread").to_pandas().close.tolist() == [2]
     assert client.latest("A&B", end=at[2]).to_pandas().price.dropna().tolist() == [10]
+    watched = ["A&B"] + ["UNKNOWN%d" % n for n in range(10_000)]
+    assert client.latest(watched, end=at[2]).to_arrow() == client.latest("A&B", end=at[2]).to_arrow()
     book = client.book("A&B", at=at[1]).to_pandas()
     assert book[["side", "level", "price", "size"]].values.tolist() == [
         ["bid", 1, 9, 1], ["bid", 2, 8, 2], ["ask", 1, 11, 3]]

@@ -387,11 +387,13 @@ def test_arguments():
         assert asked(client.bars(conditions=given))["conditions"] in ("extends: cta\n", '{"extends":"cta"}')
     assert [asked(client.latest(as_of=point))["as-of"] for point in (1709649000123, 42, 10 ** 12)] == [
         "2024-03-05T14:30:00.123000000Z", "42", "1000000000000"]
-    assert json.loads(asked(client.latest(many[:500]))["where"]) == {"symbol": many[:500]}
+    listed = client.latest([*many, 'A"B', "C,D"])
+    assert (asked(listed)["symbol"], asked(listed)["symbols-file"]) == ('A"B', "body")
+    assert listed._body.decode().splitlines() == ['"%s"' % symbol for symbol in (*many, "C,D")]
     assert [asked(client.book("A", **how)).get("barrier") for how in ({}, {"max_lag_s": 1}, {"barrier": False})] == [
         "true", None, None]
-    for wrong, words in (({"limit": 0}, "at least 1"), ({"format": "csv"}, "to_pandas"), ({"symbol": many}, "groups"),
-                         ({"where": "nowhere.json"}, "cannot read")):
+    for wrong, words in (({"limit": 0}, "at least 1"), ({"format": "csv"}, "to_pandas"),
+                         ({"where": {"symbol": many}}, "too long"), ({"where": "nowhere.json"}, "cannot read")):
         with pytest.raises(sluice.RequestError, match=words):
             client.query(**wrong)
 
