@@ -135,6 +135,7 @@ static void what_is_no_character_does_not_become_one(void **state)
         } else {
             assert_int_equal(lines_look(&lines, 0, &line), -EILSEQ);
             assert_non_null(strstr(lines.refused, "is cut off"));
+            end();
         }
     }
 }
