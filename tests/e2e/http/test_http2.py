@@ -96,6 +96,19 @@ def test_big_bodies():
         expect(answers[0] == answers[1] and answers[0].endswith(end), "the answers differ as", form)
 
 
+@pytest.mark.needs("test_both_versions")
+def test_watch_list():
+    """a query's body arrives whole in both versions, with a length and without, and only from a reader"""
+    path, body = "/events?symbols-file=body&count=true", b"".join(b"%070d\n" % n for n in range(19999)) + b"AAPL"
+    wanted = json.loads(curl("/events?symbol=AAPL&count=true", *READER)[2])["counts"]
+    expect(wanted[0]["events"] > 0, wanted)
+    for version in "--http2", "--http1.1":
+        for options in ["--data-binary", "@-"], ["-X", "POST", "-T", "-"]:
+            _, status, answer = curl(path, *READER, *options, version=version, data=body)
+            expect_equal((status, json.loads(answer).get("counts")), (200, wanted), (version, options))
+        expect_equal(curl(path, *PRODUCER, "-d", "AAPL", version=version)[1], 403, "a producer")
+
+
 def test_refusals():
     """what is refused over HTTP/1.1 is refused over HTTP/2, with the same sentences"""
     for status, path, options, data in (

@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "ingest/transport/connection.h"
 #include "tests/lib/alloc_guard.h"
 #include "tests/lib/http_rig.h"
 #include "tests/lib/pki_rig.h"
@@ -561,6 +562,62 @@ static void other_requests_are_handed_over_with_their_connection(void **state)
     rig_close(&http_rig);
 }
 
+static atomic_size_t taken_bytes;
+
+static int take_and_count(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes)
+{
+    atomic_store(&taken_bytes, bytes);
+    tls_free(tls);
+    return close(fd);
+}
+
+/* Returns a server's TLS whose handshake is done. */
+static struct tls *tls_after_handshake(struct tls_context *x)
+{
+    struct tls *side[2];
+    char bytes[TLS_RECORD_BYTES];
+
+    for (unsigned i = 0; i < 2; i++)
+        assert_int_equal(tls_new_memory(&side[i], x, i == 1), 0);
+    for (unsigned i = 0; !tls_is_ready(side[1]); i = 1 - i) {
+        const int e = tls_handshake(side[i]);
+
+        assert_true(e == 0 || e == -EAGAIN);
+        (void)tls_feed(side[1 - i], bytes, tls_drain(side[i], bytes, sizeof bytes));
+    }
+    tls_free(side[0]);
+    return side[1];
+}
+
+/* The worker receives more at once than TLS holds, and the request's head is in the first part. */
+static void a_body_that_came_with_its_head_over_tls_is_handed_over_whole(void **state)
+{
+    static const char request[TCP_BUFFER_BYTES - 1000] =
+        "POST /events?symbols-file=body HTTP/1.1\r\nHost: a\r\nContent-Length: 99999\r\n\r\n";
+    struct tls *outer, *inner;
+    struct pki pki;
+    int fd[2];
+
+    pki_open(&pki);
+    pki_add(&pki, "node", CERTIFICATE_NODE, 1);
+    rig_init(&http_rig);
+    http_rig.http_tls = pki_context(&pki, "node");
+    http_rig.take_http = take_and_count;
+    http_start();
+    outer = tls_after_handshake(http_rig.http_tls);
+    assert_int_equal(tls_new_inner(&inner, outer, &in6addr_loopback), 0);
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fd), 0);
+    rig_send(fd[0], request, sizeof request);
+    assert_int_equal(worker_take_stream(http_rig.worker, fd[1], inner), 0);
+    RIG_WAIT(&http_rig, l->connections_closed == 1);
+    assert_int_equal(atomic_load(&taken_bytes), sizeof request);
+    close(fd[0]);
+    rig_close(&http_rig);
+    tls_free(outer);
+    tls_context_free(http_rig.http_tls);
+    pki_close(&pki);
+}
+
 /* Neither producers nor silent connections keep a health check out for long. */
 static void a_full_worker_still_hands_requests_over(void **state)
 {
@@ -635,6 +692,7 @@ int main(void)
         cmocka_unit_test(http_leaves_half_of_the_connections_to_producers),
         cmocka_unit_test(usual_events_allocate_nothing),
         cmocka_unit_test(other_requests_are_handed_over_with_their_connection),
+        cmocka_unit_test(a_body_that_came_with_its_head_over_tls_is_handed_over_whole),
         cmocka_unit_test(a_full_worker_still_hands_requests_over),
         cmocka_unit_test(a_browser_that_cannot_subscribe_yet_gets_no_status_that_ends_it),
     };

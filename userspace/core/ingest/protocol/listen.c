@@ -58,7 +58,7 @@ static int memory_open(struct worker *w, char error[256])
         /* TLS may have kept bytes of an earlier buffer, which are added to this one. */
         t->in_bytes += pages(TLS_HELD_BYTES + TLS_RECORD_BYTES);
         t->out_bytes += pages(TLS_HELD_BYTES);
-        t->plain = malloc(TCP_BUFFER_BYTES);
+        t->plain = malloc(TCP_PLAIN_BYTES);
         if (t->plain == NULL)
             goto fail;
     }

@@ -19,6 +19,8 @@
 
 #define TCP_BUFFERS      128u
 #define TCP_BUFFER_BYTES 65536u
+/* More than a buffer decrypts to, with what TLS has kept of an earlier one. */
+#define TCP_PLAIN_BYTES (TCP_BUFFER_BYTES + TLS_HELD_BYTES + TLS_RECORD_BYTES)
 
 #define CONNECTION_PATIENCE_NS (2 * NS_PER_S)
 
@@ -117,7 +119,7 @@ struct tcp {
     struct reserve in, out;            /* regions */
     size_t in_bytes, out_bytes;        /* of one connection */
     size_t cipher_at;                  /* in the output's region, over TLS */
-    uint8_t *plain;                    /* over TLS: TCP_BUFFER_BYTES, for all connections in turn */
+    uint8_t *plain;                    /* over TLS: TCP_PLAIN_BYTES, for all connections in turn */
     uint32_t output_bytes_max;         /* connection_output_bytes_max() */
     uint32_t batch_events_max;
     uint32_t sweep_at;

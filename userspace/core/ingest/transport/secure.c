@@ -4,6 +4,8 @@
  * A receive buffer is passed to the connection's TLS in pieces, and the decrypted bytes are handled
  * like plaintext, so a connection never keeps the worker waiting. The whole buffer is decrypted at
  * once, also while the connection is paused. Frames that cannot be taken yet wait in its region.
+ * It is also decrypted before any of it is handled, because a request may hand the connection to
+ * another thread, which needs the rest of the buffer.
  * The handshake is a part of the time that a client has for its Hello (ingest.tcp.frame_s_max).
  *
  * A client without a certificate of our CA gets TLS's own alert, and one that speaks no TLS an
@@ -62,48 +64,49 @@ static bool is_taken(const struct connection *c)
     return c->state == CONN_HELLO || c->state == CONN_OPEN;
 }
 
-/* Takes all bytes that TLS has decrypted. */
-static void take(struct worker *w, struct connection *c)
+/* Adds all that TLS can decrypt now to the worker's plaintext. Returns -EAGAIN, 0 if the client has
+ * closed its side, or another negative errno. */
+static ssize_t decrypt(struct worker *w, struct connection *c, size_t *plain_bytes)
 {
     ssize_t n;
 
-    if ((!tls_is_ready(c->tls) && !handshake(w, c)) || tls_speaks_http2(c->tls))
-        return;
-    while (is_taken(c)) {
-        n = tls_read(c->tls, w->tcp->plain, TCP_BUFFER_BYTES);
-        if (n == -EAGAIN)
-            return;
-        if (n > 0) {
-            c->frames->bytes(w, c, w->tcp->plain, (size_t)n);
-        } else if (n == 0) {
-            c->ended = true;
-            if (c->pause == PAUSE_NONE) /* else earlier frames wait: stream.c */
-                connection_finish(w, c, 0);
-            return;
-        } else {
-            refused(w, c, tls_error(c->tls));
-            connection_kill(w, c);
-        }
-    }
+    while ((n = tls_read(c->tls, w->tcp->plain + *plain_bytes, TCP_PLAIN_BYTES - *plain_bytes)) > 0)
+        *plain_bytes += (size_t)n;
+    return n;
 }
 
 void secure_received(struct worker *w, struct connection *c, const uint8_t *data, size_t bytes)
 {
+    size_t plain_bytes = 0;
+    ssize_t end = -EAGAIN;
+
     /* If the connection has ended, its further input is thrown away. */
-    while (bytes > 0 && is_taken(c)) {
+    while (bytes > 0 && is_taken(c) && end == -EAGAIN) {
         size_t n = tls_feed(c->tls, data, bytes);
 
-        if (n == 0) { /* no memory: take() leaves nothing behind */
+        if (n == 0) { /* no memory: decrypt() leaves nothing behind */
             connection_kill(w, c);
             return;
         }
         data += n;
         bytes -= n;
-        take(w, c);
-        if (is_taken(c) && tls_speaks_http2(c->tls)) { /* another thread decrypts it */
+        if (!tls_is_ready(c->tls) && !handshake(w, c))
+            continue;
+        if (tls_speaks_http2(c->tls)) { /* another thread decrypts it */
             c->frames->bytes(w, c, data, bytes);
             return;
         }
+        end = decrypt(w, c, &plain_bytes);
+    }
+    if (plain_bytes > 0)
+        c->frames->bytes(w, c, w->tcp->plain, plain_bytes);
+    if (is_taken(c) && end == 0) {
+        c->ended = true;
+        if (c->pause == PAUSE_NONE) /* else earlier frames wait: stream.c */
+            connection_finish(w, c, 0);
+    } else if (is_taken(c) && end != -EAGAIN) {
+        refused(w, c, tls_error(c->tls));
+        connection_kill(w, c);
     }
     if (is_taken(c))
         connection_send(w, c); /* the answers of the handshake */
