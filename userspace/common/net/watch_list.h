@@ -24,7 +24,7 @@
 
 /* The parameter that marks a POST as a query, whose body is the list. */
 #define WATCH_LIST_PARAMETER "symbols-file"
-/* What watch_list_take() and watch_list_take_one() take. */
+/* An error about --symbols or --symbol uses these texts to describe a valid value. */
 #define WATCH_LIST_COMMAS "1 to 20000 symbols with commas between them, like AAPL,MSFT"
 #define WATCH_LIST_ONE    "a symbol of at most 80 bytes, up to 20000 times"
 
