@@ -111,8 +111,8 @@ def test_a_vendors_file_fills_a_gap_without_second_copies(tmp_path: Path, shift_
         feed.tcp(node, 4709, 4710, 4713, 4714)
         assert wait_until(lambda: ranges(node), "the gap") == [(4711, 4712)]
         start, end = node.cli("gaps", code=1).stdout.decode().splitlines()[1].split()[5:7]
-        same_clock, other_clock = blocks(section(GAPS, "Fill a gap from a vendor's file"), "sh")
-        script = other_clock if shift_ns else same_clock
+        (script,) = blocks(section("docs/reference/replacing.md", "Fill a gap when the clocks differ") if shift_ns
+                           else section(GAPS, "Fill a gap from a vendor's file"), "sh")
         for shown, own in (("2027-01-02T05:38:57.112456192Z", start), ("2027-01-02T05:38:58.133406863Z", end),
                            ("2027-01-02T05:38:50.000000000Z", rfc3339(times[2] - 4)),
                            ("2027-01-02T05:39:05.000000000Z", rfc3339(times[9] + 5)), ("AAPL", "SYM0"),
