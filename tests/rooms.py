@@ -20,8 +20,9 @@ GROUPS = [
     ('', 'bpf/'),
     ('userspace/common/', '''base/ config/ net/ telemetry/ event/
         import/ import/json/ import/csv/ import/mapping/ import/file/ import/multicast/ pattern/'''),
-    ('', '''cluster/log/ cluster/pack/ cluster/disk/ cluster/read/ cluster/write/ cluster/copy/ cluster/wire/ cluster/
-        cluster/snapshot/ cluster/raft/ cluster/repair/ cluster/failover/ cluster/peers/ cluster/node/'''),
+    ('', '''cluster/log/ cluster/columns/ cluster/pack/ cluster/disk/ cluster/read/ cluster/write/ cluster/copy/
+        cluster/wire/ cluster/ cluster/snapshot/ cluster/raft/ cluster/repair/ cluster/failover/ cluster/peers/
+        cluster/node/'''),
     ('userspace/', 'client/'),
     ('userspace/core/', '''store/ store/dedupe/ store/gaps/ store/rules/ store/state/ store/retention/
         ingest/stages/ ingest/xdp/ ingest/netio/ ingest/core/ ingest/transport/ ingest/udp/ ingest/feed/ ingest/spill/

@@ -117,7 +117,7 @@ static sluice_v1_QueryEnd end_of(const struct query_result *result)
 
 int query_local(struct query_options *o)
 {
-    const struct answer_sink sink = { o, on_event, on_count, on_bar, NULL };
+    const struct answer_sink sink = { o, on_event, on_count, .bar = on_bar };
     struct answer_from from = { .last = UINT64_MAX, .counts_withdrawn = true, .watch = &o->watch };
     char log[PATH_MAX], error[ANSWER_ERROR_BYTES];
     struct expiry expiry = { 0 };

@@ -9,6 +9,7 @@
 #ifndef SLUICE_STORE_ANSWER_ANSWER_H
 #define SLUICE_STORE_ANSWER_ANSWER_H
 
+#include "base/protobuf/event_vectors.h"
 #include "proto/admin.pb.h"
 #include "query/bars/bars.h"
 #include "query/engine/query.h"
@@ -24,6 +25,11 @@ struct answer_sink {
     int (*count)(void *arg, const sluice_v1_QueryCount *count);
     int (*bar)(void *arg, const sluice_v1_QueryBar *bar);
     void (*on_cold)(void *arg); /* as of struct query */
+    /* The fields that it reads (event_vectors.h). Its events may lack the others. 0: it needs all,
+     * and the enrichment. */
+    uint32_t fields;
+    /* May get some of the events in place of event(), in their order. It may be NULL. */
+    int (*vectors)(void *arg, const struct event_vectors *events);
 };
 
 struct dates;

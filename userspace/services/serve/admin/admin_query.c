@@ -111,7 +111,7 @@ static void step_back_for_replay(struct admin_query *q, const struct answer_sink
 
 static void make_slice(struct admin_query *q)
 {
-    const struct answer_sink sink = { q, on_event, on_count, on_bar, task_goes_cold };
+    const struct answer_sink sink = { q, on_event, on_count, on_bar, .on_cold = task_goes_cold };
 
     if (q->query.request.log_order)
         step_back_for_replay(q, &sink);

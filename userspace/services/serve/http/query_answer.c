@@ -182,7 +182,7 @@ static int find_event(struct query_stream *q)
 
 static void make_slice(struct query_stream *q)
 {
-    const struct answer_sink sink = { q, on_event, on_count, on_bar, task_goes_cold };
+    const struct answer_sink sink = { q, on_event, on_count, on_bar, .on_cold = task_goes_cold };
     const struct admin_source *ask = q->source;
     int e;
 

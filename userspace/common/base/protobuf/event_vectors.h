@@ -1,0 +1,41 @@
+/*
+ * event_vectors.h - sets of an event's fields, and some trades or quotes with a vector for each
+ * field. A reader that names its fields saves the query from decoding the others.
+ *
+ * Thread:  any; no state.
+ * Memory:  vectors are borrowed from the query, until the function that gets them returns.
+ */
+#ifndef SLUICE_BASE_PROTOBUF_EVENT_VECTORS_H
+#define SLUICE_BASE_PROTOBUF_EVENT_VECTORS_H
+
+#include <stdint.h>
+
+/* A set of fields has a bit for each number below 16, of Event and of whichever detail it has. The
+ * number 0 stands for all higher ones. */
+#define EVENT_NUMBERS            16u
+#define EVENT_TOP_BIT(number)    (1u << ((number) < EVENT_NUMBERS ? (number) : 0))
+#define EVENT_DETAIL_BIT(number) (EVENT_TOP_BIT(number) << EVENT_NUMBERS)
+#define EVENT_ENRICHMENT         EVENT_TOP_BIT(15)
+#define EVENT_ALL_FIELDS         (~EVENT_ENRICHMENT)
+
+#define EVENT_VECTOR_ROWS 1024u
+
+/* A field that an event lacks is 0, or empty. */
+struct event_vector {
+    const uint64_t *number;     /* as on the wire; of a text, its length */
+    const uint8_t *const *text; /* NULL: it has numbers. 16 bytes after each text are readable */
+};
+
+/* Events of one type that have their own detail, with valid scales. None of them has `extra`,
+ * attributes, a trace, or fields of the producer, and none cancels or corrects a trade. */
+struct event_vectors {
+    uint32_t rows; /* at most EVENT_VECTOR_ROWS */
+    uint8_t type;  /* TRADE or QUOTE */
+    /* By the number of the field. Only those are set that the reader has named. Of Event, that can
+     * be its source, id, timestamp and symbol. */
+    struct event_vector top[EVENT_NUMBERS], detail[EVENT_NUMBERS];
+    /* If they were asked for: the quote of each trade, with the timestamp 0 where it has none. */
+    const struct event_vectors *quote;
+};
+
+#endif
