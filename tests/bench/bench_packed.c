@@ -115,7 +115,7 @@ static struct query any_query(struct rig *r)
 
 static int on_event(void *arg, const struct event_out *event) { return 0; }
 
-static int on_bar(void *arg, const sluice_v1_QueryBar *bar) { return 0; }
+static int on_bar(void *arg, const struct bar_out *bar) { return 0; }
 
 static double ask(struct rig *r, struct query *q, bool bars)
 {

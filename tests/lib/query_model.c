@@ -397,12 +397,11 @@ struct expecting {
     uint64_t length_ns, trades;
 };
 
-static int expect_bar(void *arg, const sluice_v1_QueryBar *bar)
+static int expect_bar(void *arg, const struct bar_out *bar)
 {
     struct expecting *x = arg;
     const struct rig *r = x->rig;
     const uint64_t length_ns = x->length_ns;
-    char text[DECIMAL_TEXT_BYTES];
     __int128 open = 0, high = 0, low = 0, close = 0;
     struct decimal_sum volume = { 0 };
     uint64_t trades = 0;
@@ -411,7 +410,8 @@ static int expect_bar(void *arg, const sluice_v1_QueryBar *bar)
         const struct event_known *k = r->wanted[i];
         __int128 price = decimal_of(k->e.price, k->e.price_scale);
 
-        if (k->e.type != 1 || strcmp(k->symbol, bar->symbol) != 0 ||
+        if (k->e.type != 1 || strlen(k->symbol) != bar->symbol_bytes ||
+            memcmp(k->symbol, bar->symbol, bar->symbol_bytes) != 0 ||
             k->e.time_ns / length_ns * length_ns != bar->time_ns)
             continue;
         if (trades++ == 0)
@@ -422,11 +422,10 @@ static int expect_bar(void *arg, const sluice_v1_QueryBar *bar)
         decimal_add(&volume, k->e.size, k->e.size_scale);
     }
     assert_int_equal(trades, bar->trades);
-    assert_string_equal(decimal_price_text(text, open), bar->open);
-    assert_string_equal(decimal_price_text(text, high), bar->high);
-    assert_string_equal(decimal_price_text(text, low), bar->low);
-    assert_string_equal(decimal_price_text(text, close), bar->close);
-    assert_string_equal(decimal_sum_text(text, &volume), bar->volume);
+    assert_true(bar->has_open_close && open == bar->open && close == bar->close);
+    assert_true(bar->has_high_low && high == bar->high && low == bar->low);
+    assert_true(bar->has_volume && volume.whole == bar->volume.whole &&
+                volume.part == bar->volume.part);
     x->trades += trades;
     return 0;
 }
@@ -472,7 +471,7 @@ void model_expect_all(struct rig *r, struct sample_random *s, unsigned queries)
     }
 }
 
-static int ignore_bar(void *arg, const sluice_v1_QueryBar *bar) { return 0; }
+static int ignore_bar(void *arg, const struct bar_out *bar) { return 0; }
 
 static void expect_no_event_is_read(struct rig *r, const struct query *q)
 {

@@ -75,32 +75,52 @@ static void a_quote_fills_its_sides_and_time_in_the_row_of_a_trade(void **state)
     event_batch_close(b);
 }
 
-static void decimal_texts_are_rounded_half_to_even_or_refused(void **state)
+static void sums_are_rounded_half_to_even_or_refused(void **state)
 {
     static const struct {
-        const char *text;
+        struct decimal_sum sum;
         unsigned decimals;
         int result;
         int64_t value;
     } cases[] = {
-        { "2.5", 0, 1, 2 },
-        { "3.5", 0, 1, 4 },
-        { "-0.125", 2, 1, -12 },
-        { "1.9951", 2, 1, 200 },
-        { "-187.5", 4, 0, -1875000 },
-        { "100000000000000000000", 18, -ERANGE, 0 },
-        { "99999999999999999999999999999.9999999999", 9, -ERANGE, 0 },
-        { "1e3", 9, -EBADMSG, 0 },
-        { "-", 9, -EBADMSG, 0 },
+        { { 2, DECIMAL_ONE / 2 }, 0, 1, 2 },
+        { { 3, DECIMAL_ONE / 2 }, 0, 1, 4 },
+        { { 0, DECIMAL_ONE / 8 }, 2, 1, 12 },
+        { { 1, DECIMAL_ONE / 10000 * 9951 }, 2, 1, 200 },
+        { { 187, DECIMAL_ONE / 2 }, 4, 0, 1875000 },
+        { { 187, 0 }, 4, 0, 1870000 },
+        { { (unsigned __int128)DECIMAL_ONE * 100, 0 }, 18, -ERANGE, 0 },
+        { { (unsigned __int128)DECIMAL_ONE * 100000000000 - 1, DECIMAL_ONE - 1 }, 9, -ERANGE, 0 },
+        { { (unsigned __int128)1 << 127, 0 }, 1, -ERANGE, 0 },
     };
 
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         bool rounded = false;
         __int128 value = 0;
-        const int e = column_decimal_read(cases[i].text, cases[i].decimals, &value, &rounded);
+        const int e = column_sum(&cases[i].sum, cases[i].decimals, &value, &rounded);
 
         assert_int_equal(e < 0 ? e : rounded, cases[i].result);
         assert_true(value == cases[i].value);
+    }
+}
+
+static void a_divisor_rounds_like_a_division(void **state)
+{
+    static const int64_t digits[] = { 0, 1, -1, 5, -125, 18750, INT64_MAX, INT64_MIN };
+
+    for (unsigned dropped = 0; dropped <= DECIMAL_SCALE_MAX; dropped++) {
+        const struct column_divisor by = column_divisor_of(dropped);
+
+        for (unsigned scale = 0; scale <= DECIMAL_SCALE_MAX; scale++) {
+            for (size_t i = 0; i < sizeof digits / sizeof *digits; i++) {
+                const __int128 price = decimal_of(digits[i], scale);
+                bool rounded = false, expected = false;
+
+                assert_true(column_divided(price, &by, &rounded) ==
+                            column_rounded(price, dropped, &expected));
+                assert_int_equal(rounded, expected);
+            }
+        }
     }
 }
 
@@ -187,7 +207,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(text_that_is_not_utf8_is_mended_and_the_event_kept),
         cmocka_unit_test(a_quote_fills_its_sides_and_time_in_the_row_of_a_trade),
-        cmocka_unit_test(decimal_texts_are_rounded_half_to_even_or_refused),
+        cmocka_unit_test(sums_are_rounded_half_to_even_or_refused),
+        cmocka_unit_test(a_divisor_rounds_like_a_division),
         cmocka_unit_test(texts_are_ordered_by_their_unsigned_bytes),
         cmocka_unit_test(the_summary_has_the_size_and_the_bounds_of_all_row_groups),
     };

@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/protobuf/event_details.h"
+#include "base/protobuf/event_vectors.h"
 #include "base/text.h"
 #include "base/utf8.h"
 #include "event/event_private.h"
@@ -374,7 +375,8 @@ static inline const struct event_field *fields_of(struct event_view *v, const st
     return *ret_number != 0 ? event_detail(v) : NULL;
 }
 
-static uint64_t scale_of(const struct event_view *v, bool of_price)
+/* The field with the scale of a detail's prices or sizes. */
+static unsigned scale_field(uint32_t detail, bool of_price)
 {
     static const uint8_t number[][2] = {
         [sluice_v1_Event_trade_tag] = { sluice_v1_Trade_size_scale_tag,
@@ -386,8 +388,43 @@ static uint64_t scale_of(const struct event_view *v, bool of_price)
         [sluice_v1_Event_bar_tag] = { sluice_v1_Bar_size_scale_tag, sluice_v1_Bar_price_scale_tag },
     };
 
-    assert(v->detail_is_read && v->detail <= sluice_v1_Event_bar_tag);
-    return v->in[number[v->detail][of_price]].number;
+    assert(detail <= sluice_v1_Event_bar_tag);
+    return number[detail][of_price];
+}
+
+static uint64_t scale_of(const struct event_view *v, bool of_price)
+{
+    assert(v->detail_is_read);
+    return v->in[scale_field(v->detail, of_price)].number;
+}
+
+/* The fields of one detail that a member needs. It has this number there, or 0. */
+static uint32_t detail_fields(const struct member *m, uint32_t detail, unsigned number)
+{
+    uint32_t set = EVENT_DETAIL_BIT(number) | (m->other != 0 ? EVENT_DETAIL_BIT(m->other) : 0);
+
+    if (m->kind == KIND_PRICE || m->kind == KIND_LEVELS)
+        set |= EVENT_DETAIL_BIT(scale_field(detail, true));
+    if (m->kind == KIND_SIZE || m->kind == KIND_LEVELS)
+        set |= EVENT_DETAIL_BIT(scale_field(detail, false));
+    return number != 0 ? set : 0;
+}
+
+uint32_t event_member_fields(unsigned member)
+{
+    const struct member *m = &members[member];
+
+    assert(member < event_members());
+    if (m->enrichment != 0)
+        return EVENT_ENRICHMENT |
+               (m->kind == KIND_LATENCY ? EVENT_TOP_BIT(sluice_v1_Event_timestamp_ns_tag) : 0);
+    if (m->top != 0)
+        return EVENT_TOP_BIT(m->top);
+    return detail_fields(m, sluice_v1_Event_trade_tag, m->trade) |
+           detail_fields(m, sluice_v1_Event_quote_tag, m->quote) |
+           detail_fields(m, sluice_v1_Event_orderbook_tag, m->orderbook) |
+           detail_fields(m, sluice_v1_Event_bar_tag, m->bar) |
+           detail_fields(m, sluice_v1_Event_custom_tag, m->custom);
 }
 
 bool event_number(struct event_view *v, unsigned member, struct event_number *ret)

@@ -70,6 +70,10 @@ enum value_kind event_member_kind(unsigned member);
 bool event_member_is_time(unsigned member);
 /* All texts that it can have, ended by NULL; or NULL when there is no end of them. */
 const char *const *event_member_words(unsigned member);
+/* The fields on which its value depends, as a set of base/protobuf/event_vectors.h. An event keeps
+ * its type and its kind of detail with any set. Those with `extra`, with unknown fields, and those
+ * that cancel or correct a trade have to be whole. */
+uint32_t event_member_fields(unsigned member);
 /* Is it part of the enrichment? */
 bool event_member_is_enrichment(unsigned member);
 /* Is it part of Event.extra? */

@@ -370,10 +370,10 @@ int rows_count(FILE *out, enum rows_format format, const struct rows_columns *co
 /* --- bars ------------------------------------------------------------------------------------- */
 
 int rows_bar(FILE *out, enum rows_format format, const struct rows_columns *columns,
-             const sluice_v1_QueryRequest *request, const sluice_v1_QueryBar *bar)
+             const sluice_v1_QueryRequest *request, const struct bar_out *bar)
 {
     const struct bar_column *all[BAR_COLUMNS_MAX];
-    char made[TEXT_TIME_BYTES_MAX];
+    char made[BAR_CELL_BYTES];
 
     (void)bar_columns(request, all);
     for (unsigned i = 0; i < columns->n; i++) {

@@ -16,6 +16,7 @@
 #include <stddef.h>
 #include <stdio.h>
 
+#include "event/bar_out.h"
 #include "event/time_form.h"
 #include "proto/admin.pb.h"
 
@@ -57,7 +58,7 @@ int rows_count(FILE *out, enum rows_format format, const struct rows_columns *co
                sluice_v1_QueryRequest_What what, const sluice_v1_QueryCount *count,
                const char *(*type_name)(unsigned type));
 int rows_bar(FILE *out, enum rows_format format, const struct rows_columns *columns,
-             const sluice_v1_QueryRequest *request, const sluice_v1_QueryBar *bar);
+             const sluice_v1_QueryRequest *request, const struct bar_out *bar);
 
 /* What the counts are grouped by: "symbol"; NULL: by nothing. */
 const char *rows_group_name(sluice_v1_QueryRequest_What what);

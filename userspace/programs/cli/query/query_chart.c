@@ -32,7 +32,7 @@ struct candle {
 };
 
 static struct {
-    char symbol[sizeof((sluice_v1_QueryBar *)0)->symbol];
+    char symbol[BAR_SYMBOL_BYTES_MAX + 1];
     struct candle *at;
     size_t n, room;
 } chart;
@@ -249,16 +249,25 @@ static int add(const char *symbol, struct candle candle, bool begins)
     return ferror(stdout) ? -EIO : 0;
 }
 
-int query_chart_add(const sluice_v1_QueryBar *bar)
+/* By way of the text, which gives the nearest double. */
+static double double_of(__int128 price)
 {
-    return add(bar->symbol,
-               (struct candle){ .time_ns = bar->time_ns,
-                                .open = strtod(bar->open, NULL),
-                                .high = strtod(bar->high, NULL),
-                                .low = strtod(bar->low, NULL),
-                                .close = strtod(bar->close, NULL),
-                                .volume = strtod(bar->volume, NULL) },
-               strcmp(chart.symbol, bar->symbol) != 0);
+    char text[DECIMAL_TEXT_BYTES];
+
+    return strtod(decimal_price_text(text, price), NULL);
+}
+
+int query_chart_add(const struct bar_out *bar)
+{
+    char symbol[sizeof chart.symbol], volume[DECIMAL_TEXT_BYTES] = "0";
+
+    snprintf(symbol, sizeof symbol, "%.*s", (int)bar->symbol_bytes, bar->symbol);
+    if (bar->has_volume)
+        decimal_sum_text(volume, &bar->volume);
+    return add(symbol,
+               (struct candle){ bar->time_ns, double_of(bar->open), double_of(bar->high),
+                                double_of(bar->low), double_of(bar->close), strtod(volume, NULL) },
+               strcmp(chart.symbol, symbol) != 0);
 }
 
 static double number_of(struct event_view *v, const char *name)

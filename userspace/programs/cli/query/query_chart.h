@@ -10,10 +10,10 @@
 #ifndef SLUICE_CLI_QUERY_QUERY_CHART_H
 #define SLUICE_CLI_QUERY_QUERY_CHART_H
 
-#include "proto/admin.pb.h"
+#include "event/bar_out.h"
 
 /* Bars come in the order of symbols, then times. Return 0, -ENOMEM, or -EIO: stdout refused. */
-int query_chart_add(const sluice_v1_QueryBar *bar);
+int query_chart_add(const struct bar_out *bar);
 /* Keeps a stored bar, in any order. Each symbol gets a chart for each length. An event without a
  * bar is left out. Returns 0, -ENOMEM or -EBADMSG. */
 int query_chart_add_stored(const uint8_t *event, size_t bytes);

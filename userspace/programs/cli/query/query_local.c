@@ -30,7 +30,7 @@ static int on_count(void *arg, const sluice_v1_QueryCount *count)
     return query_print_count(arg, count, NULL);
 }
 
-static int on_bar(void *arg, const sluice_v1_QueryBar *bar) { return query_print_bar(arg, bar); }
+static int on_bar(void *arg, const struct bar_out *bar) { return query_print_bar(arg, bar); }
 
 static uint32_t count_gaps(void *gaps, const struct gaps_question *q)
 {

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "cli/common/type_names.h"
 #include "cli/query/query.h"
+#include "event/bar_columns.h"
 #include "proto/event.pb.h"
 #include "query/index/format/fields.h"
 #include "query/market/event_list.h"
@@ -75,7 +76,8 @@ static int take(struct reading *reading, const struct admin_response *r)
 {
     const struct query_options *o = reading->o;
     sluice_v1_QueryCount count = sluice_v1_QueryCount_init_zero;
-    sluice_v1_QueryBar bar = sluice_v1_QueryBar_init_zero;
+    sluice_v1_QueryBar message = sluice_v1_QueryBar_init_zero;
+    struct bar_out bar;
     struct admin_event e;
 
     switch (r->which) {
@@ -88,7 +90,7 @@ static int take(struct reading *reading, const struct admin_response *r)
             return -EBADMSG;
         return query_print_count(o, &count, type_name);
     case ADMIN_BODY_QUERY_BAR:
-        if (!decode(r, sluice_v1_QueryBar_fields, &bar))
+        if (!decode(r, sluice_v1_QueryBar_fields, &message) || bar_from_message(&bar, &message) < 0)
             return -EBADMSG;
         return o->request.bar_zone_is_default || begins_a_day(o->bar_zone, bar.time_ns)
                    ? query_print_bar(o, &bar)

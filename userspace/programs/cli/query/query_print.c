@@ -111,7 +111,7 @@ int query_print_count(const struct query_options *o, const sluice_v1_QueryCount 
 }
 
 /* Prints a line of the table: a bar, or without one the names of the columns. */
-static void line_bar(const struct query_options *o, const sluice_v1_QueryBar *bar)
+static void line_bar(const struct query_options *o, const struct bar_out *bar)
 {
     const sluice_v1_QueryRequest *request = &o->request;
     const struct bar_column *column[BAR_COLUMNS_MAX];
@@ -119,7 +119,7 @@ static void line_bar(const struct query_options *o, const sluice_v1_QueryBar *ba
 
     for (unsigned i = 0; i < n; i++) {
         const struct bar_column *c = column[i];
-        char made[TEXT_TIME_BYTES_MAX] = "";
+        char made[BAR_CELL_BYTES] = "";
         const char *text = bar != NULL ? bar_column_text(made, c, request, bar, o->times) : made;
 
         for (size_t k = 0; bar == NULL && c->name[k] != '\0'; k++)
@@ -141,10 +141,10 @@ static void line_bar(const struct query_options *o, const sluice_v1_QueryBar *ba
     putchar('\n');
 }
 
-int query_print_bar(const struct query_options *o, const sluice_v1_QueryBar *bar)
+int query_print_bar(const struct query_options *o, const struct bar_out *bar)
 {
     if (o->format == QUERY_CHART)
-        return bar->open[0] != '\0' ? query_chart_add(bar) : 0;
+        return bar->has_open_close ? query_chart_add(bar) : 0;
     if (o->export != NULL)
         return export_bar(o->export, bar);
     line_bar(o, bar);

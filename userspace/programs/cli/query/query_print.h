@@ -39,7 +39,7 @@ int query_print_event(const struct query_options *o, const struct event_out *eve
                       const char *(*type_name)(unsigned type));
 int query_print_count(const struct query_options *o, const sluice_v1_QueryCount *count,
                       const char *(*type_name)(unsigned type));
-int query_print_bar(const struct query_options *o, const sluice_v1_QueryBar *bar);
+int query_print_bar(const struct query_options *o, const struct bar_out *bar);
 
 /* The sentence for an error of these functions, or `otherwise` if there is none. */
 const char *query_print_error(const struct query_options *o, const char *otherwise);

@@ -226,32 +226,26 @@ struct giving {
     __int128 close;
 };
 
-static void put_price(char *to, size_t cap, __int128 price)
-{
-    char text[DECIMAL_TEXT_BYTES];
-
-    *stpncpy(to, decimal_price_text(text, price), cap - 1) = '\0';
-}
-
-static void put_bar(sluice_v1_QueryBar *to, const struct making *m, const struct bar *b)
+static void put_bar(struct bar_out *to, const struct making *m, const struct bar *b)
 {
     const struct name *symbol = &m->symbols.at[b->symbol];
+    const bool has_vwap =
+        m->request->bar_vwap && !b->lacks_turnover && (b->volume.whole > 0 || b->volume.part > 0);
 
-    _Static_assert(sizeof to->volume >= DECIMAL_TEXT_BYTES, "any sum fits");
-    *to = (sluice_v1_QueryBar){ .time_ns = b->time_ns, .trades = b->lacks_trades ? 0 : b->trades };
-    memcpy(to->symbol, symbol->text, MIN(symbol->bytes, sizeof to->symbol - 1));
-    if (b->has_open_close) {
-        put_price(to->open, sizeof to->open, b->open.price);
-        put_price(to->close, sizeof to->close, b->close.price);
-    }
-    if (b->has_high_low) {
-        put_price(to->high, sizeof to->high, b->high);
-        put_price(to->low, sizeof to->low, b->low);
-    }
-    if (m->query.type[0] != sluice_v1_EventType_QUOTE)
-        decimal_sum_text(to->volume, &b->volume);
-    if (m->request->bar_vwap && !b->lacks_turnover && (b->volume.whole > 0 || b->volume.part > 0))
-        put_price(to->vwap, sizeof to->vwap, turnover_average(&b->turnover, &b->volume));
+    *to = (struct bar_out){ .open = b->open.price,
+                            .high = b->high,
+                            .low = b->low,
+                            .close = b->close.price,
+                            .vwap = has_vwap ? turnover_average(&b->turnover, &b->volume) : 0,
+                            .volume = b->volume,
+                            .time_ns = b->time_ns,
+                            .trades = b->lacks_trades ? 0 : b->trades,
+                            .symbol = symbol->text,
+                            .symbol_bytes = MIN(symbol->bytes, BAR_SYMBOL_BYTES_MAX),
+                            .has_open_close = b->has_open_close,
+                            .has_high_low = b->has_high_low,
+                            .has_volume = m->query.type[0] != sluice_v1_EventType_QUOTE,
+                            .has_vwap = has_vwap };
 }
 
 static void use_calendar(struct giving *g, const struct calendar *c)
@@ -291,7 +285,7 @@ static void note_cuts(const struct giving *g, const struct bar *b)
 static int give(struct giving *g, struct bar b)
 {
     const sluice_v1_QueryRequest *r = g->making->request;
-    sluice_v1_QueryBar message;
+    struct bar_out out;
     int e = 0;
 
     if (!b.has_open_close && r->bar_fill && g->has_close) {
@@ -308,8 +302,8 @@ static int give(struct giving *g, struct bar b)
     if (g->wanted != NULL) {
         if (!b.is_whole)
             note_cuts(g, &b);
-        put_bar(&message, g->making, &b);
-        e = g->wanted->each(g->wanted->arg, &message);
+        put_bar(&out, g->making, &b);
+        e = g->wanted->each(g->wanted->arg, &out);
     }
     return e ?: ++g->given == r->limit;
 }

@@ -9,6 +9,7 @@
 #define SLUICE_STORE_BARS_BARS_H
 
 #include "config/settings/settings_bars.h"
+#include "event/bar_out.h"
 #include "proto/admin.pb.h"
 #include "query/engine/query.h"
 
@@ -26,7 +27,7 @@ struct bars_wanted {
     const sluice_v1_QueryRequest *request; /* its options of bars, its types and its limit */
     const struct calendar_set *calendars;  /* NULL: only the built-in one */
     /* Gets the bars by symbol, then by time. Returns 0, 1 to end, or a negative errno. */
-    int (*each)(void *arg, const sluice_v1_QueryBar *bar);
+    int (*each)(void *arg, const struct bar_out *bar);
     void *arg;
     struct bars_setting setting;
 };

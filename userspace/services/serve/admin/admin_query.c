@@ -18,6 +18,7 @@
 #include "base/job/pool.h"
 #include "base/output/buffer.h"
 #include "base/thread/step_back.h"
+#include "event/bar_columns.h"
 #include "query/engine/keep_up.h"
 
 #define SLICE_BYTES     (512u * 1024u)
@@ -88,9 +89,12 @@ static int on_count(void *arg, const sluice_v1_QueryCount *count)
     return put(arg, ADMIN_BODY_QUERY_COUNT, sluice_v1_QueryCount_fields, count);
 }
 
-static int on_bar(void *arg, const sluice_v1_QueryBar *bar)
+static int on_bar(void *arg, const struct bar_out *bar)
 {
-    return put(arg, ADMIN_BODY_QUERY_BAR, sluice_v1_QueryBar_fields, bar);
+    sluice_v1_QueryBar message;
+
+    bar_to_message(&message, bar);
+    return put(arg, ADMIN_BODY_QUERY_BAR, sluice_v1_QueryBar_fields, &message);
 }
 
 /* A replay may read the whole log, so it gets the lowest priority. Such a thread must not wait for

@@ -127,7 +127,7 @@ static int on_count(void *arg, const sluice_v1_QueryCount *count)
     return budget_check(0) ?: export_count(q->export, count, q->type_name);
 }
 
-static int on_bar(void *arg, const sluice_v1_QueryBar *bar)
+static int on_bar(void *arg, const struct bar_out *bar)
 {
     struct query_stream *q = arg;
 

@@ -21,31 +21,32 @@ __int128 column_rounded(__int128 digits, unsigned dropped, bool *inexact)
     return digits < 0 ? -(__int128)whole : (__int128)whole;
 }
 
-int column_decimal_read(const char *text, unsigned decimals, __int128 *ret, bool *rounded)
+int column_sum(const struct decimal_sum *sum, unsigned decimals, __int128 *ret, bool *inexact)
 {
-    const __int128 end = (__int128)DECIMAL_ONE * DECIMAL_ONE * 100; /* has 39 digits */
-    const char *whole = text + (text[0] == '-');
-    const size_t digits = strspn(whole, "0123456789");
-    const char *fraction = whole + digits + (whole[digits] == '.');
-    const size_t scale = strspn(fraction, "0123456789");
-    __int128 value = 0, rest;
+    const unsigned __int128 end = (unsigned __int128)DECIMAL_ONE * DECIMAL_ONE * 100; /* 10^38 */
+    /* Without decimals, the last whole digit decides which neighbour is even. */
+    const unsigned odd = sum->part != 0 && sum->whole % 2 == 1;
+    unsigned __int128 value;
 
-    if (digits == 0 || scale > DECIMAL_SCALE_MAX || fraction[scale] != '\0')
-        return -EBADMSG;
-    if (digits + decimals > COLUMN_PRECISION)
+    if (__builtin_mul_overflow(sum->whole - odd, decimal_power(decimals), &value) || value >= end)
         return -ERANGE;
-    for (size_t i = 0; i < digits; i++)
-        value = 10 * value + (whole[i] - '0');
-    rest = value % 2; /* without decimals, it decides which neighbour is even */
-    value -= rest;
-    for (size_t i = 0; i < scale; i++)
-        rest = 10 * rest + (fraction[i] - '0');
-    value =
-        value * decimal_power(decimals) + column_scaled(rest, (unsigned)scale, decimals, rounded);
+    if (sum->part != 0)
+        value += (unsigned __int128)column_rounded(odd * DECIMAL_ONE + sum->part,
+                                                   DECIMAL_SCALE_MAX - decimals, inexact);
     if (value >= end)
         return -ERANGE;
-    *ret = text[0] == '-' ? -value : value;
+    *ret = (__int128)value;
     return 0;
+}
+
+struct column_divisor column_divisor_of(unsigned dropped)
+{
+    const uint64_t inverse_of_5 = 0xcccccccccccccccd;
+    struct column_divisor by = { dropped, (int64_t)decimal_power(dropped), 1 };
+
+    for (unsigned i = 0; i < dropped; i++)
+        by.inverse *= inverse_of_5;
+    return by;
 }
 
 bool column_put_any_text(struct column_vector *v, uint32_t row, const void *text, size_t bytes)

@@ -21,9 +21,28 @@ static inline __int128 column_scaled(__int128 digits, unsigned scale, unsigned d
                              : column_rounded(digits, scale - decimals, inexact);
 }
 
-/* The same for a plain decimal text with at most 18 decimals. Returns 0, -ERANGE if it has too many
- * digits for a column, or -EBADMSG. */
-int column_decimal_read(const char *text, unsigned decimals, __int128 *ret, bool *rounded);
+/* The same for a sum. Returns 0, or -ERANGE if it has too many digits for a column. */
+int column_sum(const struct decimal_sum *sum, unsigned decimals, __int128 *ret, bool *inexact);
+
+/* Divides many numbers by the same power of ten. */
+struct column_divisor {
+    unsigned dropped;
+    int64_t unit;     /* 10^dropped */
+    uint64_t inverse; /* of 5^dropped, modulo 2^64 */
+};
+
+struct column_divisor column_divisor_of(unsigned dropped);
+
+/* As column_rounded(). A quotient of 64 bits without a rest takes two multiplications, and no
+ * division (Granlund and Montgomery, "Division by invariant integers", section 9). */
+static inline __int128 column_divided(__int128 digits, const struct column_divisor *by,
+                                      bool *inexact)
+{
+    const int64_t exact = (int64_t)((uint64_t)(digits >> (by->dropped & 63)) * by->inverse);
+
+    return (__int128)exact * by->unit == digits ? exact
+                                                : column_rounded(digits, by->dropped, inexact);
+}
 
 /* Puts a time into the batch's next row. False: it is after 2262, where nanoseconds end. */
 static inline bool column_put_time(const struct column_batch *b, struct column_vector *v,

@@ -35,7 +35,9 @@ struct export
     struct export_columns columns;
     const struct rows_columns *chosen; /* of `columns` */
     struct column column[COLUMNS_MAX];
-    struct column_batch *batch; /* that of `events`, or `own` */
+    const struct bar_column *of_bar[BAR_COLUMNS_MAX]; /* all that the request has */
+    struct column_divisor of_prices;                  /* from 10^-18 to the decimals of the batch */
+    struct column_batch *batch;                       /* that of `events`, or `own` */
     struct event_batch *events;
     struct column_batch own;
     struct parquet *parquet;
@@ -54,18 +56,18 @@ static struct column_sink sink_of(const struct export *x)
     return (struct column_sink){ write_out, x->out };
 }
 
-static struct column describe(const sluice_v1_QueryRequest *r, unsigned at)
+static struct column describe(const struct export *x, unsigned at)
 {
     static const enum column_type of_bar[] = { [BAR_TIME] = COLUMN_TIME,
                                                [BAR_TEXT] = COLUMN_TEXT,
-                                               [BAR_DECIMAL] = COLUMN_DECIMAL,
+                                               [BAR_PRICE] = COLUMN_DECIMAL,
+                                               [BAR_VOLUME] = COLUMN_DECIMAL,
                                                [BAR_COUNT] = COLUMN_LONG };
-    const struct bar_column *bar[BAR_COLUMNS_MAX];
+    const sluice_v1_QueryRequest *r = x->request;
     struct column c = { .id = (int32_t)at + 1 };
 
     if (r->what == sluice_v1_QueryRequest_What_BARS) {
-        (void)bar_columns(r, bar);
-        c.type = of_bar[bar[at]->kind];
+        c.type = of_bar[x->of_bar[at]->kind];
     } else if (rows_are_counts(r)) {
         c.type = at == ROWS_COUNT_EVENTS                            ? COLUMN_LONG
                  : r->what == sluice_v1_QueryRequest_What_BY_MINUTE ? COLUMN_TIME
@@ -85,8 +87,10 @@ static int open_batch(struct export *x)
                                     .nanoseconds = o->format == EXPORT_ARROW };
     int e;
 
+    (void)bar_columns(r, x->of_bar);
+    x->of_prices = column_divisor_of(DECIMAL_SCALE_MAX - schema.decimals);
     for (unsigned i = 0; i < schema.columns; i++) {
-        x->column[i] = describe(r, x->chosen->at[i]);
+        x->column[i] = describe(x, x->chosen->at[i]);
         x->column[i].name = x->chosen->name[i];
         schema.column[i] = &x->column[i];
     }
@@ -268,48 +272,53 @@ int export_count(struct export *x, const sluice_v1_QueryCount *count,
     return write_if_full(x);
 }
 
-static int put_bar_decimal(struct export *x, struct column_vector *v, const struct bar_column *c,
-                           const char *text)
+static int put_bar_price(struct export *x, struct column_vector *v, const struct bar_column *c,
+                         const __int128 *price)
 {
     bool rounded = false;
-    __int128 value;
-    const int e = column_decimal_read(text, x->batch->schema.decimals, &value, &rounded);
 
-    if (e == -ERANGE)
-        return text_fail(x->error, sizeof x->error, e,
-                         "a bar's %s is %s, and has more than %u digits with %u decimals: set "
-                         "`decimals` to fewer",
-                         c->name, text, COLUMN_PRECISION, x->batch->schema.decimals);
-    if (rounded && !c->is_quotient && !x->options.has_decimals)
-        return refuse_rounding(x);
-    if (e == 0)
-        column_put_decimal(v, x->batch->rows, value);
-    return e;
+    if (price != NULL)
+        column_put_decimal(v, x->batch->rows, column_divided(*price, &x->of_prices, &rounded));
+    return rounded && !c->is_quotient && !x->options.has_decimals ? refuse_rounding(x) : 0;
 }
 
-int export_bar(struct export *x, const sluice_v1_QueryBar *bar)
+static int put_bar_volume(struct export *x, struct column_vector *v, const struct decimal_sum *sum)
 {
-    const struct bar_column *all[BAR_COLUMNS_MAX];
+    const unsigned decimals = x->batch->schema.decimals;
+    char text[DECIMAL_TEXT_BYTES];
+    bool rounded = false;
+    __int128 value;
+
+    if (column_sum(sum, decimals, &value, &rounded) < 0)
+        return text_fail(x->error, sizeof x->error, -ERANGE,
+                         "a bar's volume is %s, and has more than %u digits with %u decimals: set "
+                         "`decimals` to fewer",
+                         decimal_sum_text(text, sum), COLUMN_PRECISION, decimals);
+    column_put_decimal(v, x->batch->rows, value);
+    return rounded && !x->options.has_decimals ? refuse_rounding(x) : 0;
+}
+
+int export_bar(struct export *x, const struct bar_out *bar)
+{
     struct column_batch *b = x->batch;
     int e = 0;
 
     if (x->options.format == EXPORT_TEXT)
         return rows_bar(x->out, x->options.text, x->chosen, x->request, bar);
-    (void)bar_columns(x->request, all);
     for (unsigned i = 0; e == 0 && i < b->schema.columns; i++) {
-        const struct bar_column *c = all[x->chosen->at[i]];
-        const char *cell = (const char *)bar + c->offset;
-        uint64_t number;
+        const struct bar_column *c = x->of_bar[x->chosen->at[i]];
+        struct column_vector *v = &b->vector[i];
 
-        memcpy(&number, cell, sizeof number);
-        if (c->kind == BAR_TIME)
-            (void)column_put_time(b, &b->vector[i], number);
+        if (c->kind == BAR_PRICE)
+            e = put_bar_price(x, v, c, bar_column_price(c, bar));
+        else if (c->kind == BAR_TIME)
+            (void)column_put_time(b, v, bar->time_ns);
         else if (c->kind == BAR_COUNT)
-            column_put_long(&b->vector[i], b->rows, (int64_t)number);
+            column_put_long(v, b->rows, (int64_t)bar->trades);
         else if (c->kind == BAR_TEXT)
-            (void)column_put_any_text(&b->vector[i], b->rows, cell, strlen(cell));
-        else if (cell[0] != '\0')
-            e = put_bar_decimal(x, &b->vector[i], c, cell);
+            (void)column_put_any_text(v, b->rows, bar->symbol, bar->symbol_bytes);
+        else if (bar->has_volume)
+            e = put_bar_volume(x, v, &bar->volume);
     }
     b->rows++;
     return e < 0 ? e : write_if_full(x);

@@ -43,7 +43,7 @@ int export_event(struct export *x, const struct event_out *event,
                  const char *(*type_name)(unsigned type));
 int export_count(struct export *x, const sluice_v1_QueryCount *count,
                  const char *(*type_name)(unsigned type));
-int export_bar(struct export *x, const sluice_v1_QueryBar *bar);
+int export_bar(struct export *x, const struct bar_out *bar);
 /* Before export_end(): a Parquet or Arrow file names in its metadata what the answer may lack, so
  * that the warning stays with the data. */
 void export_note_end(struct export *x, const sluice_v1_QueryEnd *end);
