@@ -1,5 +1,9 @@
 /*
- * bar_set.c - keeps bars in a hash table, and decides which prices open and close them.
+ * bar_set.c - keeps bars, puts them in order, and decides which prices open and close them.
+ *
+ * The times of a symbol nearly always rise. So a new bar is appended without a search, and counting
+ * finds the order. A hash table is filled only when an earlier bar is asked for, and only the bars
+ * that are made late have to be sorted.
  *
  * A price that counts only as the day's first one, or after one of the same venue, has to wait
  * until all others are known, because segments may overlap in time.
@@ -7,10 +11,27 @@
 #include "query/bars/bar_set.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
 #include "query/bars/conditions.h"
 #include "query/engine/query.h"
+
+#define ROOM_MIN    256u
+#define ROOM_GROWTH 32u /* pages cost nothing until they are used, but growing copies the bars */
+
+/* The bars of one symbol. Each of the three is a number + 1, or 0. */
+struct bar_series {
+    uint64_t latest_ns;
+    uint32_t latest, before, after;
+    uint32_t rising, lates; /* how many were made as the latest, and how many not */
+    uint32_t place;         /* in bar_set_end(): the next one in the order */
+};
+
+struct bar_key {
+    uint64_t time_ns;
+    uint32_t symbol, bar;
+};
 
 struct bar_waiting {
     struct bar_price price;
@@ -20,7 +41,10 @@ struct bar_waiting {
 void bar_set_fini(struct bar_set *s)
 {
     free(s->at);
+    free(s->turnover);
     free(s->order);
+    free(s->series);
+    free(s->late);
     free(s->slot);
     free(s->waiting);
     free(s->tied_close);
@@ -28,70 +52,171 @@ void bar_set_fini(struct bar_set *s)
     *s = (struct bar_set){ 0 };
 }
 
-static bool has_key(const struct bar *b, uint32_t symbol, uint64_t time_ns, bool is_before)
+void bar_set_clear(struct bar_set *s)
 {
-    return b->time_ns == time_ns && b->symbol == symbol && b->is_before == is_before;
+    if (s->hashed > 0)
+        memset(s->slot, 0, s->slots * sizeof *s->slot);
+    s->n = s->ordered = s->symbols = s->lates = s->hashed = s->waitings = 0;
+    names_fini(&s->tied);
 }
 
-static uint32_t *find_slot(const struct bar_set *s, uint32_t symbol, uint64_t time_ns,
-                           bool is_before)
+/* --- finding and making bars ------------------------------------------------------------------ */
+
+static uint32_t bars_max(const struct bar_set *s) { return s->bars_max ?: QUERY_GROUPS_MAX; }
+
+static int grow_bars(struct bar_set *s)
 {
-    const uint64_t key[] = { time_ns, symbol };
-    uint32_t at = (uint32_t)(crc32c(0, key, sizeof key) * 0x9e3779b97f4a7c15ull >> 32);
+    const uint32_t room = MIN(MAX(ROOM_GROWTH * s->room, ROOM_MIN), bars_max(s));
+    struct bar *at = alloc_larger(s->at, s->n * sizeof *at, room * sizeof *at);
 
-    while (s->slot[at &= s->slots - 1] != 0 &&
-           !has_key(&s->at[s->slot[at] - 1], symbol, time_ns, is_before))
-        at++;
-    return &s->slot[at];
-}
-
-static int grow_slots(struct bar_set *s)
-{
-    const uint32_t slots = s->slots > 0 ? 2 * s->slots : 256;
-    uint32_t *slot = calloc(slots, sizeof *slot);
-
-    if (slot == NULL)
+    if (at == NULL)
         return -ENOMEM;
-    free(s->slot);
-    s->slot = slot;
-    s->slots = slots;
-    for (uint32_t i = 0; i < s->n; i++)
-        *find_slot(s, s->at[i].symbol, s->at[i].time_ns, s->at[i].is_before) = i + 1;
+    s->at = at;
+    if (s->has_turnover) {
+        struct turnover *t = alloc_larger(s->turnover, s->n * sizeof *t, room * sizeof *t);
+
+        if (t == NULL)
+            return -ENOMEM;
+        s->turnover = t;
+    }
+    s->room = room;
+    return 0;
+}
+
+/* *ret gets the new bar's number + 1. */
+static inline int make_bar(struct bar_set *s, uint32_t symbol, uint64_t time_ns, uint32_t *ret)
+{
+    struct bar *b;
+
+    if (s->n >= bars_max(s))
+        return -E2BIG;
+    if (s->n == s->room && grow_bars(s) < 0)
+        return -ENOMEM;
+    if (s->has_turnover)
+        s->turnover[s->n] = (struct turnover){ 0 };
+    b = &s->at[s->n];
+#pragma GCC unroll 3 /* gcc would clear the whole bar with a string instruction, which is slow */
+    for (size_t at = 0; at < sizeof *b; at += sizeof *b / 3)
+        memset((char *)b + at, 0, sizeof *b / 3);
+    b->time_ns = time_ns;
+    b->symbol = symbol;
+    *ret = ++s->n;
+    return 0;
+}
+
+static uint32_t first_slot(const struct bar_set *s, uint32_t symbol, uint64_t time_ns)
+{
+    const uint64_t mixed = (time_ns ^ time_ns >> 29 ^ (uint64_t)symbol << 40) * 0x9e3779b97f4a7c15u;
+
+    return (uint32_t)((mixed >> 32) * s->slots >> 32);
+}
+
+static uint32_t next_slot(const struct bar_set *s, uint32_t at)
+{
+    return (at + 1) & (s->slots - 1);
+}
+
+/* Brings the hash table up to date, with room for one more bar. */
+static int hash_bars(struct bar_set *s)
+{
+    if (2 * s->n >= s->slots) {
+        const uint32_t slots = 4u << (32 - __builtin_clz(s->n));
+        uint32_t *slot = calloc(slots, sizeof *slot);
+
+        if (slot == NULL)
+            return -ENOMEM;
+        free(s->slot);
+        s->slot = slot;
+        s->slots = slots;
+        s->hashed = 0;
+    }
+    for (; s->hashed < s->n; s->hashed++) {
+        const struct bar *b = &s->at[s->hashed];
+        uint32_t at = first_slot(s, b->symbol, b->time_ns);
+
+        while (s->slot[at] != 0)
+            at = next_slot(s, at);
+        s->slot[at] = b->is_outside ? 0 : s->hashed + 1;
+    }
+    return 0;
+}
+
+/* Finds or makes a bar that is earlier than the latest one of its symbol. */
+static int get_earlier(struct bar_set *s, uint32_t symbol, uint64_t time_ns, uint32_t *ret)
+{
+    int e = hash_bars(s);
+
+    if (e < 0)
+        return e;
+    for (uint32_t at = first_slot(s, symbol, time_ns); s->slot[at] != 0; at = next_slot(s, at)) {
+        const struct bar *b = &s->at[s->slot[at] - 1];
+
+        if (b->time_ns == time_ns && b->symbol == symbol) {
+            *ret = s->slot[at];
+            return 0;
+        }
+    }
+    e = ALLOC_GROW(s->late, s->lates_room, s->lates + 1) ? make_bar(s, symbol, time_ns, ret)
+                                                         : -ENOMEM;
+    if (e < 0)
+        return e;
+    s->late[s->lates++] = (struct bar_key){ time_ns, symbol, *ret - 1 };
+    s->series[symbol].lates++;
+    return 0;
+}
+
+static int get_outside(struct bar_set *s, uint32_t symbol, uint32_t *outside, uint32_t *ret)
+{
+    const int e = *outside == 0 ? make_bar(s, symbol, 0, outside) : 0;
+
+    if (e < 0)
+        return e;
+    s->at[*outside - 1].is_outside = true;
+    *ret = *outside;
+    return 0;
+}
+
+static int add_series(struct bar_set *s, uint32_t symbol)
+{
+    if (symbol >> BAR_SYMBOL_BITS != 0)
+        return -E2BIG;
+    if (!ALLOC_GROW(s->series, s->series_room, symbol + 1))
+        return -ENOMEM;
+    while (s->symbols <= symbol)
+        s->series[s->symbols++] = (struct bar_series){ 0 };
     return 0;
 }
 
 int bar_set_get(struct bar_set *s, uint32_t symbol, uint64_t time_ns, bool is_before,
                 struct bar **ret)
 {
-    if (s->n == 0 || !has_key(&s->at[s->last], symbol, time_ns, is_before)) {
-        uint32_t *slot;
+    int e = symbol < s->symbols ? 0 : add_series(s, symbol);
 
-        if (2 * s->n >= s->slots && grow_slots(s) < 0)
-            return -ENOMEM;
-        slot = find_slot(s, symbol, time_ns, is_before);
-        if (*slot == 0) {
-            if (s->n == QUERY_GROUPS_MAX)
-                return -E2BIG;
-            if (!ALLOC_GROW(s->at, s->room, s->n + 1))
-                return -ENOMEM;
-            s->at[s->n] =
-                (struct bar){ .time_ns = time_ns, .symbol = symbol, .is_before = is_before };
-            *slot = ++s->n;
-        }
-        s->last = *slot - 1;
+    if (e < 0)
+        return e;
+    struct bar_series *series = &s->series[symbol];
+    uint32_t number = series->latest;
+
+    if (is_before || time_ns < s->window_from_ns) {
+        e = get_outside(s, symbol, &series->before, &number);
+    } else if (s->window_to_ns != 0 && time_ns >= s->window_to_ns) {
+        e = get_outside(s, symbol, &series->after, &number);
+    } else if (time_ns < series->latest_ns) {
+        e = get_earlier(s, symbol, time_ns, &number);
+    } else if (time_ns > series->latest_ns || number == 0) {
+        e = make_bar(s, symbol, time_ns, &number);
+        if (e < 0)
+            return e;
+        series->latest = number;
+        series->latest_ns = time_ns;
+        series->rising++;
     }
-    *ret = &s->at[s->last];
-    return 0;
+    if (e == 0)
+        *ret = &s->at[number - 1];
+    return e;
 }
 
-void bar_add_high_low(struct bar *b, __int128 high, __int128 low)
-{
-    if (!b->has_high_low || high > b->high)
-        b->high = high;
-    if (!b->has_high_low || low < b->low)
-        b->low = low;
-    b->has_high_low = true;
-}
+/* --- opens and closes ------------------------------------------------------------------------- */
 
 static bool is_earlier(const struct bar_price *a, const struct bar_price *b)
 {
@@ -137,24 +262,20 @@ static int pass_close(struct bar_set *s, struct bar *b, const struct bar_price *
     return e;
 }
 
-int bar_add_open_close(struct bar_set *s, struct bar *b, struct bar_price open,
-                       struct bar_price close)
+int bar_add_among(struct bar_set *s, struct bar *b, struct bar_price open, struct bar_price close)
 {
-    const bool is_first = !b->has_open_close;
-
-    open.arrival = close.arrival = ++s->arrivals;
-    b->has_open_close = true;
-    if (is_first || open.ns <= b->open.ns)
-        b->open_is_tied = !is_first && open.ns == b->open.ns &&
-                          (b->open_is_tied || is_from_index(&open, &b->open));
-    if (is_first || is_earlier(&open, &b->open))
+    assert(b->has_open_close);
+    if (open.ns <= b->open.ns)
+        b->open_is_tied =
+            open.ns == b->open.ns && (b->open_is_tied || is_from_index(&open, &b->open));
+    if (is_earlier(&open, &b->open))
         b->open = open;
-    if (is_first || close.ns >= b->close.ns)
-        b->close_is_tied = !is_first && close.ns == b->close.ns &&
-                           (b->close_is_tied || is_from_index(&close, &b->close));
-    if (!is_first && close.ns == b->close.ns && close.source != b->close.source)
+    if (close.ns >= b->close.ns)
+        b->close_is_tied =
+            close.ns == b->close.ns && (b->close_is_tied || is_from_index(&close, &b->close));
+    if (close.ns == b->close.ns && close.source != b->close.source)
         return pass_close(s, b, &close);
-    if (is_first || is_earlier(&b->close, &close))
+    if (is_earlier(&b->close, &close))
         b->close = close;
     return 0;
 }
@@ -182,7 +303,7 @@ int bar_add_conditional(struct bar_set *s, struct bar *b, struct bar_price price
         for (uint32_t i = 0; i < all; i++)
             if (!is_void(&s->at[s->waiting[i].bar], &s->waiting[i]))
                 s->waiting[s->waitings++] = s->waiting[i];
-        if (s->waitings >= QUERY_GROUPS_MAX)
+        if (s->waitings >= bars_max(s))
             return -E2BIG;
         if (!ALLOC_GROW(s->waiting, s->waitings_room, 2 * s->waitings + 1))
             return -ENOMEM;
@@ -230,24 +351,40 @@ static void decide_official(struct bar *b, const struct bar_waiting *w, bool *ha
         b->close = w->price;
 }
 
+/* The number of the bar's first conditional price, after these are sorted. */
+static uint32_t first_waiting(const struct bar_set *s, uint32_t bar)
+{
+    uint32_t low = 0, high = s->waitings;
+
+    while (low < high) {
+        const uint32_t middle = low + (high - low) / 2;
+
+        if (s->waiting[middle].bar < bar)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
 /* The last sale before a bar. Official prices are no sales. */
 struct previous {
-    uint32_t symbol;
+    bool is_known;
     struct bar_price close;
 };
 
-static void decide(const struct bar_set *s, struct bar *b, struct previous *previous)
+static void decide(const struct bar_set *s, uint32_t bar, struct previous *previous)
 {
-    const struct bar_price *close = previous->symbol == b->symbol ? &previous->close : NULL;
+    struct bar *b = &s->at[bar];
     bool has_official_open = false;
-    uint32_t i = b->waiting > 0 ? b->waiting - 1 : s->waitings;
+    uint32_t i = first_waiting(s, bar);
 
-    for (; i < s->waitings && &s->at[s->waiting[i].bar] == b && !is_official(&s->waiting[i]); i++)
+    for (; i < s->waitings && s->waiting[i].bar == bar && !is_official(&s->waiting[i]); i++)
         if (!is_void(b, &s->waiting[i]))
-            decide_conditional(b, &s->waiting[i], close);
+            decide_conditional(b, &s->waiting[i], previous->is_known ? &previous->close : NULL);
     if (b->has_open_close)
-        *previous = (struct previous){ b->symbol, b->close };
-    for (; i < s->waitings && &s->at[s->waiting[i].bar] == b; i++)
+        *previous = (struct previous){ true, b->close };
+    for (; i < s->waitings && s->waiting[i].bar == bar; i++)
         decide_official(b, &s->waiting[i], &has_official_open);
 }
 
@@ -262,38 +399,100 @@ static int by_bar_and_time(const void *a, const void *b)
                ?: COMPARE(x->price.arrival, y->price.arrival);
 }
 
-struct sorting {
-    const struct bar *bar;
-    const struct name *symbol;
-};
-
-static int by_symbol_and_time(const void *a, const void *b, void *arg)
+static void decide_all(struct bar_set *s)
 {
-    const struct sorting *s = arg;
-    const struct bar *x = &s->bar[*(const uint32_t *)a], *y = &s->bar[*(const uint32_t *)b];
+    qsort(s->waiting, s->waitings, sizeof *s->waiting, by_bar_and_time);
+    for (const struct bar_series *series = s->series; series < s->series + s->symbols; series++) {
+        struct previous previous = { 0 };
 
-    if (x->symbol != y->symbol)
-        return memcmp(s->symbol[x->symbol].text, s->symbol[y->symbol].text, NAMES_BYTES_MAX)
-                   ?: COMPARE(x->symbol, y->symbol);
-    return COMPARE(y->is_before, x->is_before) ?: COMPARE(x->time_ns, y->time_ns);
+        if (series->before != 0)
+            decide(s, series->before - 1, &previous);
+        for (uint32_t i = series->place - series->rising - series->lates; i < series->place; i++)
+            decide(s, s->order[i], &previous);
+    }
+}
+
+/* --- the order -------------------------------------------------------------------------------- */
+
+static int by_name(const void *a, const void *b, void *names)
+{
+    const struct name *name = names;
+
+    return memcmp(name[*(const uint32_t *)a].text, name[*(const uint32_t *)b].text,
+                  NAMES_BYTES_MAX);
+}
+
+/* Gives each series the place of its first bar in the order. */
+static int place_series(struct bar_set *s, const struct names *symbols)
+{
+    uint32_t *sorted = malloc((s->symbols + 1) * sizeof *sorted);
+
+    assert(s->symbols <= symbols->n);
+    if (sorted == NULL)
+        return -ENOMEM;
+    for (uint32_t i = 0; i < s->symbols; i++)
+        sorted[i] = i;
+    qsort_r(sorted, s->symbols, sizeof *sorted, by_name, symbols->at);
+    s->ordered = 0;
+    for (uint32_t i = 0; i < s->symbols; i++) {
+        struct bar_series *series = &s->series[sorted[i]];
+
+        series->place = s->ordered;
+        s->ordered += series->rising + series->lates;
+    }
+    free(sorted);
+    return 0;
+}
+
+static void place_rising(struct bar_set *s)
+{
+    uint32_t late = 0;
+
+    for (uint32_t i = 0; i < s->n; i++) {
+        if (late < s->lates && s->late[late].bar == i)
+            late++;
+        else if (!s->at[i].is_outside)
+            s->order[s->series[s->at[i].symbol].place++] = i;
+    }
+}
+
+static int by_symbol_and_time(const void *a, const void *b)
+{
+    const struct bar_key *x = a, *y = b;
+
+    return COMPARE(x->symbol, y->symbol) ?: COMPARE(x->time_ns, y->time_ns);
+}
+
+/* Merges the late bars of each symbol with its rising ones, from the end. */
+static void place_late(struct bar_set *s)
+{
+    qsort(s->late, s->lates, sizeof *s->late, by_symbol_and_time);
+    for (const struct bar_key *late = s->late; late < s->late + s->lates;) {
+        struct bar_series *series = &s->series[late->symbol];
+        uint32_t *order = s->order + series->place - series->rising;
+        uint32_t rising = series->rising;
+
+        for (uint32_t left = series->lates; left > 0;) {
+            uint32_t *to = &order[rising + left - 1];
+
+            if (rising > 0 && s->at[order[rising - 1]].time_ns > late[left - 1].time_ns)
+                *to = order[--rising];
+            else
+                *to = late[--left].bar;
+        }
+        series->place += series->lates;
+        late += series->lates;
+    }
 }
 
 int bar_set_end(struct bar_set *s, const struct names *symbols)
 {
-    struct previous previous = { .symbol = UINT32_MAX };
-
-    s->order = malloc((s->n + 1) * sizeof *s->order);
-    if (s->order == NULL)
+    if (!ALLOC_GROW(s->order, s->order_room, s->n) || place_series(s, symbols) < 0)
         return -ENOMEM;
-    for (uint32_t i = 0; i < s->n; i++)
-        s->order[i] = i;
-    qsort_r(s->order, s->n, sizeof *s->order, by_symbol_and_time,
-            &(struct sorting){ s->at, symbols->at });
+    place_rising(s);
+    if (s->lates > 0)
+        place_late(s);
     if (s->waitings > 0)
-        qsort(s->waiting, s->waitings, sizeof *s->waiting, by_bar_and_time);
-    for (uint32_t i = s->waitings; i > 0; i--)
-        s->at[s->waiting[i - 1].bar].waiting = i;
-    for (uint32_t i = 0; i < s->n && s->waitings > 0; i++)
-        decide(s, &s->at[s->order[i]], &previous);
+        decide_all(s);
     return 0;
 }

@@ -5,7 +5,7 @@
  * Among these, the trades of each source take that source's places in the order of their sequence.
  *
  * Thread:  one owner.
- * Memory:  240 bytes for each bar; at most QUERY_GROUPS_MAX bars, and as many conditional prices.
+ * Memory:  BAR_SET_BYTES for each bar; at most bars_max bars, and as many conditional prices.
  * Errors:  -E2BIG; -ENOMEM.
  */
 #ifndef SLUICE_STORE_BARS_BAR_SET_H
@@ -27,32 +27,52 @@ struct bar_price {
     uint32_t source, venue;
 };
 
+#define BAR_SYMBOL_BITS 22
+
 struct bar {
     struct bar_price open, close;
     __int128 high, low;
     struct decimal_sum volume;
-    struct turnover turnover;
     uint64_t time_ns, trades;
     const struct calendar *calendar; /* of its first event */
-    uint32_t symbol;
-    uint32_t waiting;  /* in bar_set_end(): its first conditional price, plus 1 */
-    uint32_t currency; /* as a code of traits.h */
-    bool has_ticks;    /* trades or quotes count in it */
-    bool is_before;    /* it has the day's trades before the range, and is not part of the answer */
-    bool has_open_close, has_high_low;
-    bool open_is_tied, close_is_tied;  /* with a price from an index, so the order is not known */
-    bool lacks_trades, lacks_turnover; /* a stored bar has not stated them */
-    bool is_whole;    /* it is made of stored bars of its own length, so no range can cut it */
-    bool is_of_dates; /* it is made of stored bars that were placed by their dates */
+    uint32_t currency;               /* as a code of traits.h */
+    uint32_t symbol : BAR_SYMBOL_BITS;
+    bool has_ticks : 1; /* trades or quotes count in it */
+    /* It has a symbol's trades before the range or the window, or those after the window. It is not
+     * part of the answer. */
+    bool is_outside : 1;
+    bool has_open_close : 1, has_high_low : 1;
+    bool open_is_tied : 1, close_is_tied : 1; /* with a price from an index: the order is unknown */
+    bool lacks_trades : 1, lacks_turnover : 1; /* a stored bar has not stated them */
+    bool is_whole : 1;    /* it is made of stored bars of its own length, so no range can cut it */
+    bool is_of_dates : 1; /* it is made of stored bars that were placed by their dates */
 };
+_Static_assert(sizeof(struct bar) == 192, "three cache lines");
 
+/* With the bar's turnover, and its places in the order and in the hash table. */
+#define BAR_SET_BYTES (sizeof(struct bar) + sizeof(struct turnover) + 24)
+
+struct bar_series;
+struct bar_key;
 struct bar_waiting;
 
+/* It begins as zeros. The owner may set the first members while the set is empty. */
 struct bar_set {
+    uint32_t bars_max; /* 0: QUERY_GROUPS_MAX */
+    bool has_turnover;
+    uint64_t window_from_ns, window_to_ns; /* the times of the wanted bars; window_to_ns 0: all */
+
     struct bar *at;
-    uint32_t *order; /* after bar_set_end(): the bars by symbol, then by time */
-    uint32_t n, room, last;
+    struct turnover *turnover;
+    uint32_t n, room;
+    uint32_t *order; /* after bar_set_end(): the bars that are not outside, by symbol and time */
+    uint32_t ordered, order_room;
+    struct bar_series *series; /* by symbol */
+    uint32_t symbols, series_room;
+    struct bar_key *late; /* the bars that were made after a later one of their symbol */
+    uint32_t lates, lates_room;
     uint32_t *slot, slots; /* a hash table of numbers + 1 */
+    uint32_t hashed;       /* it has only the first bars */
     uint64_t arrivals;
     struct bar_waiting *waiting;
     uint32_t waitings, waitings_room;
@@ -62,19 +82,51 @@ struct bar_set {
     uint32_t tied_room;
 };
 
-void bar_set_fini(struct bar_set *s); /* it can be used again */
+void bar_set_fini(struct bar_set *s);
+/* Removes all bars, and keeps the memory. */
+void bar_set_clear(struct bar_set *s);
 
-/* Finds or makes a bar. *ret is valid until the next call. */
+/* Finds or makes a bar. *ret is valid until the next call. It is quickest if the times of each
+ * symbol do not fall. */
 int bar_set_get(struct bar_set *s, uint32_t symbol, uint64_t time_ns, bool is_before,
                 struct bar **ret);
 
-void bar_add_high_low(struct bar *b, __int128 high, __int128 low);
-int bar_add_open_close(struct bar_set *s, struct bar *b, struct bar_price open,
-                       struct bar_price close);
+static inline struct turnover *bar_turnover(const struct bar_set *s, const struct bar *b)
+{
+    assert(s->has_turnover);
+    return &s->turnover[b - s->at];
+}
+
+static inline void bar_add_high_low(struct bar *b, __int128 high, __int128 low)
+{
+    if (!b->has_high_low || high > b->high)
+        b->high = high;
+    if (!b->has_high_low || low < b->low)
+        b->low = low;
+    b->has_high_low = true;
+}
+
+/* For bar_add_open_close(): adds prices of which the first is not later than the bar's close. */
+int bar_add_among(struct bar_set *s, struct bar *b, struct bar_price open, struct bar_price close);
+
+__attribute__((always_inline)) static inline int
+bar_add_open_close(struct bar_set *s, struct bar *b, struct bar_price open, struct bar_price close)
+{
+    open.arrival = close.arrival = ++s->arrivals;
+    if (!b->has_open_close)
+        b->open = open;
+    else if (open.ns <= b->close.ns)
+        return bar_add_among(s, b, open, close);
+    b->close = close;
+    b->has_open_close = true;
+    b->close_is_tied = false;
+    return 0;
+}
+
 /* The same for a price that depends on the trades before it, or is official. rule: conditions.h. */
 int bar_add_conditional(struct bar_set *s, struct bar *b, struct bar_price price, unsigned rule);
 
-/* Sorts the bars, and decides about the conditional prices. */
+/* Puts the bars in order, and decides about the conditional prices. */
 int bar_set_end(struct bar_set *s, const struct names *symbols);
 
 #endif

@@ -174,6 +174,7 @@ static int take_rules(struct answering *a, const struct calendar_set *calendars)
         return e;
     m->periods = (struct periods){ bars_length_s(r), r->bar_from_monday, a->zone,
                                    sessions[r->bar_session], r->bar_months };
+    m->set.has_turnover = r->bar_vwap;
     m->query.types = 1;
     m->query.type[0] = r->bar_price != sluice_v1_QueryRequest_Price_TRADED
                            ? sluice_v1_EventType_QUOTE
@@ -226,26 +227,29 @@ struct giving {
     __int128 close;
 };
 
-static void put_bar(struct bar_out *to, const struct making *m, const struct bar *b)
+static void put_bar(struct bar_out *to, const struct making *m, const struct bar *b,
+                    const struct bar *of)
 {
     const struct name *symbol = &m->symbols.at[b->symbol];
     const bool has_vwap =
         m->request->bar_vwap && !b->lacks_turnover && (b->volume.whole > 0 || b->volume.part > 0);
 
-    *to = (struct bar_out){ .open = b->open.price,
-                            .high = b->high,
-                            .low = b->low,
-                            .close = b->close.price,
-                            .vwap = has_vwap ? turnover_average(&b->turnover, &b->volume) : 0,
-                            .volume = b->volume,
-                            .time_ns = b->time_ns,
-                            .trades = b->lacks_trades ? 0 : b->trades,
-                            .symbol = symbol->text,
-                            .symbol_bytes = MIN(symbol->bytes, BAR_SYMBOL_BYTES_MAX),
-                            .has_open_close = b->has_open_close,
-                            .has_high_low = b->has_high_low,
-                            .has_volume = m->query.type[0] != sluice_v1_EventType_QUOTE,
-                            .has_vwap = has_vwap };
+    *to =
+        (struct bar_out){ .open = b->open.price,
+                          .high = b->high,
+                          .low = b->low,
+                          .close = b->close.price,
+                          .vwap = has_vwap ? turnover_average(bar_turnover(&m->set, of), &b->volume)
+                                           : 0,
+                          .volume = b->volume,
+                          .time_ns = b->time_ns,
+                          .trades = b->lacks_trades ? 0 : b->trades,
+                          .symbol = symbol->text,
+                          .symbol_bytes = MIN(symbol->bytes, BAR_SYMBOL_BYTES_MAX),
+                          .has_open_close = b->has_open_close,
+                          .has_high_low = b->has_high_low,
+                          .has_volume = m->query.type[0] != sluice_v1_EventType_QUOTE,
+                          .has_vwap = has_vwap };
 }
 
 static void use_calendar(struct giving *g, const struct calendar *c)
@@ -302,7 +306,7 @@ static int give(struct giving *g, struct bar b)
     if (g->wanted != NULL) {
         if (!b.is_whole)
             note_cuts(g, &b);
-        put_bar(&out, g->making, &b);
+        put_bar(&out, g->making, &b, g->last);
         e = g->wanted->each(g->wanted->arg, &out);
     }
     return e ?: ++g->given == r->limit;
@@ -366,12 +370,11 @@ static int check_days(struct making *m)
 {
     char time[TEXT_TIME_BYTES_MAX];
 
-    for (uint32_t i = 1; i < m->set.n; i++) {
+    for (uint32_t i = 1; i < m->set.ordered; i++) {
         const struct bar *a = &m->set.at[m->set.order[i - 1]], *b = &m->set.at[m->set.order[i]];
 
         if (!has_assumed_utc(m, a) || !has_assumed_utc(m, b) || a->symbol != b->symbol ||
-            a->is_before || !a->has_open_close || !b->has_open_close ||
-            b->open.ns - a->close.ns >= PAUSE_NS_MIN)
+            !a->has_open_close || !b->has_open_close || b->open.ns - a->close.ns >= PAUSE_NS_MIN)
             continue;
         if (making_read_setting(m) == 0 && m->chosen == CONDITIONS_NOT_LISTED)
             return 0;
@@ -389,12 +392,10 @@ static int give_all(const struct making *m, const struct bars_wanted *wanted, ui
     struct giving g = { .making = m, .wanted = wanted };
     int e = 0;
 
-    for (uint32_t i = 0; e == 0 && i < m->set.n; i++) {
+    for (uint32_t i = 0; e == 0 && i < m->set.ordered; i++) {
         const struct bar *b = &m->set.at[m->set.order[i]];
         const uint64_t period_ns = m->request->bar_fill ? period_time_ns(m, b) : b->time_ns;
 
-        if (b->is_before)
-            continue;
         if (g.last == NULL || g.calendar != b->calendar)
             use_calendar(&g, b->calendar);
         if (g.last == NULL || g.last->symbol != b->symbol) {
@@ -407,7 +408,8 @@ static int give_all(const struct making *m, const struct bars_wanted *wanted, ui
             making_warn(m, BARS_UTC_DAYS);
         e = fill(&g, b, period_ns, UINT64_MAX) ?: give(&g, *b);
         g.next_ns = MAX(g.next_ns, period_ns + 1);
-        if (e == 0 && (i + 1 == m->set.n || m->set.at[m->set.order[i + 1]].symbol != b->symbol))
+        if (e == 0 &&
+            (i + 1 == m->set.ordered || m->set.at[m->set.order[i + 1]].symbol != b->symbol))
             e = fill(&g, b, UINT64_MAX,
                      g.range.to_ns < UINT64_MAX ? MIN(g.range.to_ns, now_ns) : 0);
     }

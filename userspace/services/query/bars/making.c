@@ -137,7 +137,7 @@ void making_period(struct making *m, const struct calendar *c, uint64_t ns)
         return;
     if (c != m->period_calendar)
         m->range = making_range(m, c);
-    m->period = periods_find(&m->periods, c, ns);
+    m->period = periods_seek(&m->periods, c, &m->cursor, ns);
     m->period_calendar = c;
 }
 
@@ -180,7 +180,7 @@ int making_currency(const struct making *m, struct bar *b, uint32_t currency)
     char time[TEXT_TIME_BYTES_MAX], one[sizeof currency + 1], other[sizeof currency + 1];
 
     b->currency = b->currency ?: currency;
-    if (currency == 0 || currency == b->currency || b->is_before)
+    if (currency == 0 || currency == b->currency || b->is_outside)
         return 0;
     text_time_put(time, b->time_ns);
     return text_refuse(

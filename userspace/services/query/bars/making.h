@@ -79,6 +79,7 @@ struct making {
     uint32_t symbol_hint, source_hint, venue_hint;
     struct period period; /* the one that was found last */
     const struct calendar *period_calendar;
+    struct periods_cursor cursor;
     struct dated_range range; /* making_range() of that calendar */
     struct changes changes;
     bool has_hidden_trades; /* which release 0.3 has put into the indexes' kinds of amendments */

@@ -3,7 +3,7 @@
  * see: withdrawn ones, and those of other sources. Patches are cached (query/engine/visible.h).
  *
  * Thread:  that of the query. A finished patch never changes.
- * Memory:  144 bytes for each replaced minute of a symbol, and 240 more while the patch is made.
+ * Memory:  144 bytes for each replaced minute of a symbol, and 200 more while the patch is made.
  * Limits:  PATCH_MINUTES_MAX in a part.
  */
 #ifndef SLUICE_STORE_BARS_PATCH_H

@@ -106,21 +106,22 @@ static struct period find_hours(unsigned sessions, const struct calendar *c, uin
     return hours;
 }
 
-struct period periods_find(const struct periods *p, const struct calendar *c, uint64_t ns)
+static struct period find_without_sessions(const struct periods *p, uint64_t ns)
+{
+    if (p->zone != NULL && periods_are_days(p))
+        return find_days(p, p->zone, ns);
+    const int64_t from_s = round_down(p, (int64_t)(ns / NS_PER_S));
+
+    return period_of(from_s, next_begin_s(p, from_s));
+}
+
+/* The period of a moment in these hours of find_hours(). */
+static struct period find_in_hours(const struct periods *p, const struct calendar *c,
+                                   struct period found, uint64_t ns)
 {
     const uint64_t length_ns = (uint64_t)p->length_s * NS_PER_S;
-    const bool is_days = periods_are_days(p);
-    struct period found;
 
-    if (p->sessions == 0 && is_days && p->zone != NULL)
-        return find_days(p, p->zone, ns);
-    if (p->sessions == 0) {
-        const int64_t from_s = round_down(p, (int64_t)(ns / NS_PER_S));
-
-        return period_of(from_s, next_begin_s(p, from_s));
-    }
-    found = find_hours(p->sessions, c, ns);
-    if (found.is_open && is_days) {
+    if (found.is_open && periods_are_days(p)) {
         const int64_t date = calendar_trade_date(c, local_day(c->zone, c->day_begins_s, ns));
 
         found.time_ns =
@@ -130,6 +131,21 @@ struct period periods_find(const struct periods *p, const struct calendar *c, ui
         found.until_ns = found.from_ns + MIN(found.until_ns - found.from_ns, length_ns);
     }
     return found;
+}
+
+struct period periods_seek(const struct periods *p, const struct calendar *c,
+                           struct periods_cursor *cursor, uint64_t ns)
+{
+    if (p->sessions == 0)
+        return find_without_sessions(p, ns);
+    if (c != cursor->calendar || ns < cursor->hours.from_ns || ns >= cursor->hours.until_ns)
+        *cursor = (struct periods_cursor){ c, find_hours(p->sessions, c, ns) };
+    return find_in_hours(p, c, cursor->hours, ns);
+}
+
+struct period periods_find(const struct periods *p, const struct calendar *c, uint64_t ns)
+{
+    return periods_seek(p, c, &(struct periods_cursor){ 0 }, ns);
 }
 
 uint64_t periods_cut_at(const struct periods *p, const struct calendar *c, uint64_t ns)

@@ -38,6 +38,16 @@ static inline bool periods_are_days(const struct periods *p)
 /* c is needed only with sessions. until_ns is UINT64_MAX at the end of time. */
 struct period periods_find(const struct periods *p, const struct calendar *c, uint64_t ns);
 
+/* Remembers the hours around the last moment, which take long to find. It begins as zeros. */
+struct periods_cursor {
+    const struct calendar *calendar;
+    struct period hours;
+};
+
+/* As periods_find(), but quicker for moments that are close to one another. */
+struct period periods_seek(const struct periods *p, const struct calendar *c,
+                           struct periods_cursor *cursor, uint64_t ns);
+
 /* The moment at which an auction counts that was reported at ns: the nearest one in that day's
  * regular session, or in its extended one if p has that. It is ns if there is none. */
 uint64_t periods_auction_ns(const struct periods *p, const struct calendar *c, uint64_t ns);

@@ -335,7 +335,7 @@ static int join(struct joining *j, struct series *series)
     e = bar_set_get(&m->set, s->symbol, time_ns, false, &b) ?: making_currency(m, b, s->currency);
     if (e < 0)
         return e;
-    m->result->events++;
+    m->result->events += !b->is_outside;
     b->calendar = s->calendar;
     b->is_whole = has_wanted_length(m, s);
     b->is_of_dates = s->date != 0 && !b->has_ticks;
@@ -343,7 +343,8 @@ static int join(struct joining *j, struct series *series)
     b->lacks_trades |= volume > 0 && s->number[sluice_v1_Bar_trades_tag] == 0;
     b->lacks_turnover |= volume > 0 && s->number[sluice_v1_Bar_vwap_tag] == 0;
     decimal_add(&b->volume, volume, scale);
-    turnover_add(&b->turnover, price_of(s, sluice_v1_Bar_vwap_tag), volume, scale);
+    if (m->request->bar_vwap)
+        turnover_add(bar_turnover(&m->set, b), price_of(s, sluice_v1_Bar_vwap_tag), volume, scale);
     bar_add_high_low(b, price_of(s, sluice_v1_Bar_high_tag), price_of(s, sluice_v1_Bar_low_tag));
     ns = b->has_ticks ? span_of(m, s).from_ns : s->ns; /* its place among the trades */
     return bar_add_open_close(

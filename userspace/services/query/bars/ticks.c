@@ -86,12 +86,12 @@ static int add_trade(struct making *m, const struct detail *d, const struct trad
         return e;
     if ((e = making_currency(m, b, detail_currency(d, sluice_v1_Trade_currency_tag))) < 0)
         return e;
-    m->result->events += !b->is_before;
+    m->result->events += !b->is_outside;
     if ((rule & SALE_NO_VOLUME) == 0) {
         b->trades++;
         decimal_add(&b->volume, t->size, t->size_scale);
         if (m->request->bar_vwap)
-            turnover_add(&b->turnover, t->price, t->size, t->size_scale);
+            turnover_add(bar_turnover(&m->set, b), t->price, t->size, t->size_scale);
     }
     if ((rule & SALE_NO_HIGH_LOW) == 0)
         bar_add_high_low(b, t->price, t->price);
@@ -458,7 +458,7 @@ static int add_all(struct making *m, void *arg)
 {
     struct adding *a = arg;
 
-    bar_set_fini(&m->set);
+    bar_set_clear(&m->set);
     a->rechecked = 0;
     m->result->events = 0;
     if (m->stales > 0)

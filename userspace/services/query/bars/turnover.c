@@ -59,9 +59,34 @@ void turnover_add(struct turnover *t, __int128 price, uint64_t size, unsigned si
     add_product(t, times(wide(price), size), decimal_power(DECIMAL_SCALE_MAX - size_scale));
 }
 
-__int128 turnover_average(const struct turnover *t, const struct decimal_sum *volume)
+/* *a /= divisor. Returns the rest. */
+static uint64_t divide(struct turnover *a, uint64_t divisor)
 {
-    struct turnover rest = is_negative(*t) ? minus(wide(0), *t) : *t, divisor = wide(volume->part);
+    uint64_t rest = 0;
+
+    for (unsigned i = TURNOVER_WORDS; i-- > 0;) {
+        const unsigned __int128 part = (unsigned __int128)rest << 64 | a->word[i];
+
+        a->word[i] = part >= divisor ? (uint64_t)(part / divisor) : 0;
+        rest = (uint64_t)part - a->word[i] * divisor;
+    }
+    return rest;
+}
+
+/* Divides by a volume of `digits` times `unit`, which is a power of ten. */
+static __int128 divide_by_words(struct turnover t, uint64_t digits, uint64_t unit)
+{
+    const uint64_t rest_of_unit = divide(&t, unit);
+    const unsigned __int128 rest = (unsigned __int128)divide(&t, digits) * unit + rest_of_unit;
+    const unsigned __int128 divisor = (unsigned __int128)digits * unit;
+    const __int128 quotient = (__int128)((unsigned __int128)t.word[1] << 64 | t.word[0]);
+
+    return quotient + (2 * rest > divisor || (2 * rest == divisor && quotient % 2 != 0));
+}
+
+static __int128 divide_by_bits(struct turnover rest, const struct decimal_sum *volume)
+{
+    struct turnover divisor = wide(volume->part);
     __int128 quotient = 0;
 
     add_product(&divisor, wide((__int128)volume->whole), DECIMAL_ONE);
@@ -76,8 +101,23 @@ __int128 turnover_average(const struct turnover *t, const struct decimal_sum *vo
             rest = less;
     }
     rest = times(rest, 2);
-    if (is_negative(minus(divisor, rest)) ||
-        (quotient % 2 != 0 && !is_negative(minus(rest, divisor))))
-        quotient++;
-    return is_negative(*t) ? -quotient : quotient;
+    return quotient + (is_negative(minus(divisor, rest)) ||
+                       (quotient % 2 != 0 && !is_negative(minus(rest, divisor))));
+}
+
+/* The digits of nearly any volume fit into one word. */
+__int128 turnover_average(const struct turnover *t, const struct decimal_sum *volume)
+{
+    const struct turnover amount = is_negative(*t) ? minus(wide(0), *t) : *t;
+    unsigned scale = 0;
+
+    while (volume->part % decimal_power(DECIMAL_SCALE_MAX - scale) != 0)
+        scale += 3;
+    const uint64_t unit = decimal_power(DECIMAL_SCALE_MAX - scale);
+    const unsigned __int128 digits = volume->whole * decimal_power(scale) + volume->part / unit;
+    const __int128 average = volume->whole <= UINT64_MAX && digits <= UINT64_MAX
+                                 ? divide_by_words(amount, (uint64_t)digits, unit)
+                                 : divide_by_bits(amount, volume);
+
+    return is_negative(*t) ? -average : average;
 }
