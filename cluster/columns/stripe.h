@@ -28,7 +28,8 @@
 #define STRIPE_PAYLOAD_MAX (8u << 20)
 #define STRIPE_CHUNK_BITS  10u
 #define STRIPE_CHUNK_ROWS  (1u << STRIPE_CHUNK_BITS)
-#define STRIPE_EVENT_BYTES (UINT16_MAX + 32u) /* room for a restored event */
+#define STRIPE_EVENT_BYTES (UINT16_MAX + 128u)       /* room for a restored event */
+#define STRIPE_BYTES_MAX   (16 * STRIPE_PAYLOAD_MAX) /* as it is stored */
 
 /* The columns that each stripe has. Those of the events' fields follow. */
 enum {
@@ -86,6 +87,7 @@ struct stripe_layout {
 
 struct stripe_column {
     uint32_t field;
+    uint32_t bit;   /* in a set of fields */
     uint8_t detail; /* 0: it is a field of Event itself */
     uint8_t kind;   /* enum wire_type, or STRIPE_REPEATED */
 };
@@ -107,13 +109,20 @@ struct stripe {
 
 /* Reads the directory, with one read. In the source, the stripe begins at offset 0. */
 int stripe_open(struct stripe **ret, const struct byte_source *from, struct stripe_extent x);
-void stripe_close(struct stripe *g); /* safe on NULL */
+void stripe_close(struct stripe *s); /* safe on NULL */
+
+static inline int stripe_compare_symbol(const struct stripe_symbol *s, const void *text,
+                                        size_t bytes)
+{
+    return memcmp(s->text, text, s->bytes < bytes ? s->bytes : bytes)
+               ?: (s->bytes > bytes) - (s->bytes < bytes);
+}
 
 /* The number of the first symbol that is not below this text. */
-uint32_t stripe_find_symbol(const struct stripe *g, const void *text, size_t bytes);
+uint32_t stripe_find_symbol(const struct stripe *s, const void *text, size_t bytes);
 /* The number of a column, or STRIPE_ABSENT. detail: as in struct stripe_column. */
-unsigned stripe_find_column(const struct stripe *g, unsigned detail, uint32_t field, unsigned kind);
-const struct stripe_record *stripe_record_at(const struct stripe *g, uint32_t place);
+unsigned stripe_find_column(const struct stripe *s, unsigned detail, uint32_t field, unsigned kind);
+const struct stripe_record *stripe_record_at(const struct stripe *s, uint32_t place);
 
 /* --- reading columns -------------------------------------------------------------------------- */
 
@@ -143,7 +152,7 @@ struct stripe_reader;
 int stripe_reader_open(struct stripe_reader **ret);
 void stripe_reader_close(struct stripe_reader *r); /* safe on NULL */
 /* Forgets what is loaded, and keeps the memory. It borrows the stripe. */
-int stripe_reader_begin(struct stripe_reader *r, const struct stripe *g);
+int stripe_reader_begin(struct stripe_reader *r, const struct stripe *s);
 size_t stripe_reader_bytes(const struct stripe_reader *r);
 
 /* Decodes the chunk's columns of these fields, and the columns in front of STRIPE_FIELDS, unless
@@ -156,7 +165,7 @@ const struct stripe_vector *stripe_vectors(const struct stripe_reader *r, uint32
 /* block_desc.receive_delta_ns, after a load with EVENT_ENRICHMENT. */
 uint32_t stripe_receive_delta(const struct stripe_reader *r, uint32_t place);
 
-/* Writes the event with those of its fields that are in `fields`, which are loaded. An event that
+/* Writes the event with its type, time and symbol, and with `fields`, which are loaded. An event that
  * was kept whole needs EVENT_ALL_FIELDS. Returns its length, or -EILSEQ. */
 int stripe_restore_event(const struct stripe_reader *r, uint32_t chunk, uint32_t row,
                          uint32_t symbol, uint32_t fields, uint8_t ret[STRIPE_EVENT_BYTES]);
@@ -165,8 +174,8 @@ int stripe_restore_event(const struct stripe_reader *r, uint32_t chunk, uint32_t
 
 /* Loads everything, and so checks every byte of the stripe. It does nothing the second time. */
 int stripe_load_all(struct stripe_reader *r, const struct byte_source *from);
-/* After stripe_load_all(): restores the record g->first + number, but for its payload_sha256. The
- * payload is aligned to 8, and has room for g->record[number].payload_bytes. With hash_key NULL,
+/* After stripe_load_all(): restores the record s->first + number, but for its payload_sha256. The
+ * payload is aligned to 8, and has room for s->record[number].payload_bytes. With hash_key NULL,
  * the events' keys are zero. */
 int stripe_restore_record(struct stripe_reader *r, uint32_t number, const uint8_t *hash_key,
                           struct log_record *ret, void *ret_payload);

@@ -60,6 +60,18 @@ bool block_describe(const uint8_t *key, const uint8_t *event, uint32_t bytes,
     return true;
 }
 
+bool block_is_described(const uint8_t *key, const struct block_view *v)
+{
+    for (uint32_t i = 0; i < v->header->events; i++) {
+        struct block_desc again = v->desc[i];
+
+        if (!block_describe(key, v->payload + again.offset, again.bytes, &again) ||
+            memcmp(&again, &v->desc[i], sizeof again) != 0)
+            return false;
+    }
+    return true;
+}
+
 /* The three columns behind desc_offset. */
 #define LEAN_EVENT_BYTES (sizeof(uint32_t) + sizeof(uint16_t) + sizeof(uint8_t))
 
@@ -70,7 +82,7 @@ uint32_t block_lean_put(const uint8_t *key, const void *payload, uint32_t payloa
     uint8_t *delta, *bytes, *flags;
 
     assert(((uintptr_t)payload & 7) == 0 && ((uintptr_t)ret & 7) == 0 && payload != ret);
-    if (block_view(&v, payload, payload_bytes) < 0)
+    if (block_view(&v, payload, payload_bytes) < 0 || !block_is_described(key, &v))
         return 0;
     events = v.header->events;
     delta = (uint8_t *)ret + v.header->desc_offset;
@@ -79,12 +91,8 @@ uint32_t block_lean_put(const uint8_t *key, const void *payload, uint32_t payloa
     memcpy(ret, payload, v.header->desc_offset);
     for (uint32_t i = 0; i < events; i++) {
         const struct block_desc *d = &v.desc[i];
-        struct block_desc again = *d;
         uint32_t more = d->receive_delta_ns - before;
 
-        if (!block_describe(key, v.payload + d->offset, d->bytes, &again) ||
-            memcmp(&again, d, sizeof again) != 0)
-            return 0;
         before = d->receive_delta_ns;
         memcpy(delta + i * sizeof more, &more, sizeof more);
         memcpy(bytes + i * sizeof d->bytes, &d->bytes, sizeof d->bytes);

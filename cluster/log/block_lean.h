@@ -18,12 +18,16 @@
 #include <stdint.h>
 
 struct block_desc;
+struct block_view;
 
 /* Fills in the parts of an event's descriptor that follow from the event and the cluster's hash
  * key: its key, time, type and symbol. The other parts are not changed. Returns false if no log
  * would contain such an event. With key NULL, the event's key is zero. */
 bool block_describe(const uint8_t *key, const uint8_t *event, uint32_t bytes,
                     struct block_desc *ret);
+
+/* Do all descriptors of the block have what block_describe() gives? */
+bool block_is_described(const uint8_t *key, const struct block_view *v);
 
 /* Each collector gives a quote without a time that of its own arrival, so only the id can find
  * another one's copy. */

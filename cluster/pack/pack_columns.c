@@ -70,18 +70,6 @@ static void put_content(struct pack_columns *c, const void *data, size_t bytes)
 }
 
 /* block_view() has left no freedom in the rest of the header, the offsets and the padding. */
-static bool can_be_rebuilt(const struct block_view *v, const uint8_t *hash_key)
-{
-    for (uint32_t i = 0; i < v->header->events; i++) {
-        struct block_desc again = v->desc[i];
-
-        if (!block_describe(hash_key, v->payload + again.offset, again.bytes, &again) ||
-            memcmp(&again, &v->desc[i], sizeof again) != 0)
-            return false;
-    }
-    return true;
-}
-
 static void put_block(struct pack_columns *c, const struct block_view *v, uint64_t time_ns)
 {
     const struct block_header *h = v->header;
@@ -121,7 +109,7 @@ void pack_columns_put(struct pack_columns *c, const uint8_t *hash_key, const str
     put(c, PACK_SHAPES, r->term - c->range.last_term);
     put(c, PACK_SHAPES, r->type);
     put(c, PACK_TIMES, r->time_ns - c->range.last_time_ns);
-    if (v != NULL && can_be_rebuilt(v, hash_key)) {
+    if (v != NULL && block_is_described(hash_key, v)) {
         put_block(c, v, r->time_ns);
     } else {
         put(c, PACK_SHAPES, 0);

@@ -1,0 +1,237 @@
+/*
+ * numbers.c - chooses the form and the width that take the fewest bits, and reads them.
+ */
+#include "cluster/columns/numbers.h"
+
+#include <assert.h>
+#include <sys/param.h>
+
+#define WIDTH_LOADED_MAX 56u /* one load of 8 bytes has such a code at any bit, or one of 64 bits */
+
+enum form { FORM_PLAIN, FORM_SIGNED_STEPS, FORM_RISING_STEPS, FORMS };
+
+static unsigned bits_of(uint64_t x) { return x != 0 ? 64 - (unsigned)__builtin_clzll(x) : 0; }
+
+static uint64_t mask_of(unsigned width) { return width < 64 ? (1ull << width) - 1 : UINT64_MAX; }
+
+/* --- packing ---------------------------------------------------------------------------------- */
+
+/* Divides by a multiplication with the inverse modulo 2^64 (Hacker's Delight, 10-17). The result
+ * is above quotient_max if there is a rest. */
+struct divisor {
+    uint64_t inverse, quotient_max;
+    unsigned shift;
+};
+
+static struct divisor divisor_of(uint64_t unit)
+{
+    struct divisor d = { .quotient_max = UINT64_MAX / unit, .shift = __builtin_ctzll(unit) };
+    const uint64_t odd = unit >> d.shift;
+
+    d.inverse = odd;
+    for (unsigned i = 0; i < 5; i++)
+        d.inverse *= 2 - odd * d.inverse;
+    assert(odd * d.inverse == 1);
+    return d;
+}
+
+static uint64_t divide(const struct divisor *d, uint64_t x)
+{
+    x *= d->inverse;
+    return x >> d->shift | x << (-d->shift & 63);
+}
+
+/* The greatest common divisor of the offsets, of which `range` is one. */
+static uint64_t find_unit(const uint64_t *value, uint32_t n, uint64_t lowest, uint64_t range)
+{
+    struct divisor d = divisor_of(range);
+    uint64_t unit = range;
+
+    for (uint32_t i = 0; i < n && unit > 1; i++) {
+        if (divide(&d, value[i] - lowest) <= d.quotient_max)
+            continue;
+        for (uint64_t other = value[i] - lowest; other != 0;) {
+            const uint64_t rest = unit % other;
+
+            unit = other;
+            other = rest;
+        }
+        d = divisor_of(unit);
+    }
+    return unit;
+}
+
+static inline uint64_t code_of(enum form form, uint64_t x, uint64_t before, uint64_t range)
+{
+    const uint64_t step = x - before;
+
+    if (form == FORM_SIGNED_STEPS)
+        return step << 1 ^ -(step >> 63);
+    return form == FORM_PLAIN ? x : step + (x < before ? range + 1 : 0);
+}
+
+struct choice {
+    enum form form;
+    unsigned width, exceptions;
+    uint64_t bits;
+};
+
+/* count: the codes by their number of bits. */
+static void try_widths(struct choice *best, enum form form, const uint16_t count[65], uint32_t n)
+{
+    unsigned top = 64, exceptions = 0;
+    uint64_t higher_bits = 0;
+
+    while (top > 0 && count[top] == 0)
+        top--;
+    for (unsigned width = top + 1; width-- > 0; higher_bits += exceptions) {
+        const unsigned stored = width > WIDTH_LOADED_MAX ? 64 : width;
+        /* An exception has a byte for its row, and on average half a byte that it does not fill. */
+        const uint64_t bits = (uint64_t)stored * n + 12 * exceptions + higher_bits * 8 / 7;
+
+        if (bits < best->bits)
+            *best = (struct choice){ form, stored, stored == 64 ? 0 : exceptions, bits };
+        exceptions += count[width];
+    }
+}
+
+static struct choice choose(const uint64_t *x, uint32_t n, uint64_t range)
+{
+    struct choice best = { .bits = UINT64_MAX };
+    uint16_t count[FORMS][65] = { { 0 } };
+    uint64_t before = 0;
+
+    for (uint32_t i = 0; i < n; before = x[i++]) {
+#pragma GCC unroll 3
+        for (enum form form = 0; form < FORMS; form++)
+            count[form][bits_of(code_of(form, x[i], before, range))]++;
+    }
+    for (enum form form = 0; form < (range <= INT64_MAX ? FORMS : FORM_RISING_STEPS); form++)
+        try_widths(&best, form, count[form], n);
+    return best;
+}
+
+static uint8_t *put_codes(uint8_t *to, const uint64_t *code, uint32_t n, unsigned width)
+{
+    const uint64_t mask = mask_of(width);
+    uint64_t word = 0;
+    unsigned used = 0;
+
+    if (width == 64)
+        return mempcpy(to, code, n * sizeof *code);
+    assert(width <= WIDTH_LOADED_MAX);
+    for (uint32_t i = 0; i < n; i++) {
+        word |= (code[i] & mask) << used;
+        used += width;
+        memcpy(to, &word, sizeof word);
+        to += used / 8;
+        word >>= used & ~7u;
+        used %= 8;
+    }
+    return to + (used > 0);
+}
+
+uint8_t *numbers_pack(uint8_t to[NUMBERS_BYTES_MAX], const uint64_t *value, uint32_t n)
+{
+    uint64_t lowest = UINT64_MAX, highest = 0, x[STRIPE_CHUNK_ROWS];
+
+    assert(n > 0 && n <= STRIPE_CHUNK_ROWS);
+    for (uint32_t i = 0; i < n; i++) {
+        lowest = MIN(lowest, value[i]);
+        highest = MAX(highest, value[i]);
+    }
+    to = wire_put_varint(to, lowest);
+    if (lowest == highest)
+        return wire_put_varint(to, 0);
+    const uint64_t unit = find_unit(value, n, lowest, highest - lowest);
+    const uint64_t range = (highest - lowest) / unit;
+    const struct divisor d = divisor_of(unit);
+
+    for (uint32_t i = 0; i < n; i++)
+        x[i] = divide(&d, value[i] - lowest);
+    const struct choice c = choose(x, n, range);
+    const uint64_t head[] = { unit, range, c.form, c.width, c.exceptions };
+
+    for (size_t i = 0; i < sizeof head / sizeof *head; i++)
+        to = wire_put_varint(to, head[i]);
+    for (uint32_t i = n; i-- > 0;)
+        x[i] = code_of(c.form, x[i], i > 0 ? x[i - 1] : 0, range);
+    to = put_codes(to, x, n, c.width);
+    for (uint32_t i = 0, before = 0, left = c.exceptions; left > 0; i++) {
+        assert(i < n);
+        if (x[i] >> c.width == 0)
+            continue;
+        to = wire_put_varint(wire_put_varint(to, i - before), x[i] >> c.width);
+        before = i;
+        left--;
+    }
+    return to;
+}
+
+/* --- unpacking -------------------------------------------------------------------------------- */
+
+struct numbers numbers_begin(struct stripe_cursor *c)
+{
+    struct numbers head = { .lowest = stripe_take(c, UINT64_MAX) };
+
+    head.unit = stripe_take(c, UINT64_MAX);
+    if (head.unit != 0)
+        head.range = stripe_take(c, (UINT64_MAX - head.lowest) / head.unit);
+    head.highest = head.lowest + head.unit * head.range;
+    return head;
+}
+
+static void get_codes(const uint8_t *from, uint32_t n, unsigned width, uint64_t *ret)
+{
+    const uint64_t mask = mask_of(width);
+
+#pragma GCC unroll 4
+    for (size_t i = 0, bit = 0; i < n; i++, bit += width) {
+        uint64_t word;
+
+        memcpy(&word, from + bit / 8, sizeof word);
+        ret[i] = word >> bit % 8 & mask;
+    }
+}
+
+/* Turns the codes into numbers. False if one is out of range. */
+__attribute__((always_inline)) static inline bool get_numbers(enum form form, struct numbers head,
+                                                              uint32_t n, uint64_t *code)
+{
+    uint64_t x = 0, x_max = 0;
+
+#pragma GCC unroll 4
+    for (uint32_t i = 0; i < n; i++) {
+        if (form == FORM_PLAIN) {
+            x = code[i];
+        } else if (form == FORM_SIGNED_STEPS) {
+            x += (uint64_t)wire_unzigzag(code[i]);
+        } else {
+            x += code[i];
+            x = MIN(x, x - head.range - 1); /* the second one wraps if x is in range */
+        }
+        x_max = MAX(x_max, x);
+        code[i] = head.lowest + head.unit * x;
+    }
+    return x_max <= head.range;
+}
+
+void numbers_unpack(struct stripe_cursor *c, const struct numbers *head, uint32_t n, uint64_t *ret)
+{
+    const enum form form = (enum form)stripe_take(c, FORMS - 1);
+    const unsigned width = (unsigned)stripe_take(c, 64);
+    const uint64_t exceptions = stripe_take(c, width < 64 ? n : 0);
+    const uint8_t *codes = stripe_take_bytes(c, (n * width + 7) / 8);
+
+    assert(head->unit != 0 && n > 0 && n <= STRIPE_CHUNK_ROWS);
+    if (codes == NULL)
+        return;
+    get_codes(codes, n, width, ret);
+    for (uint64_t i = 0, row = 0; i < exceptions; i++) {
+        row += stripe_take(c, n - 1 - row);
+        ret[row] |= stripe_take(c, UINT64_MAX) << width;
+    }
+    c->is_bad |= !(form == FORM_PLAIN          ? get_numbers(FORM_PLAIN, *head, n, ret)
+                   : form == FORM_SIGNED_STEPS ? get_numbers(FORM_SIGNED_STEPS, *head, n, ret)
+                                               : get_numbers(FORM_RISING_STEPS, *head, n, ret));
+}

@@ -1,0 +1,280 @@
+/*
+ * stripe.c - reads a stripe's directory, and checks all that its readers rely on.
+ */
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <zstd.h>
+
+#include "base/protobuf/event_bounds.h"
+#include "cluster/columns/stripe_format.h"
+#include "proto/event.pb.h"
+
+struct opening {
+    struct stripe_cursor c;
+    struct stripe *stripe;
+    uint32_t runs;
+    uint32_t offset, end; /* of the next piece, and of all */
+};
+
+static void take_records(struct opening *o)
+{
+    struct stripe *s = o->stripe;
+    struct stripe_cursor *c = &o->c;
+    uint32_t payload_bytes = 0, rest_at = 0;
+    uint64_t term = 0, time_ns = 0;
+
+    for (struct stripe_record *r = s->record; r < s->record + s->records; r++) {
+        r->term = term += stripe_take(c, UINT64_MAX);
+        r->type = (uint32_t)stripe_take(c, UINT32_MAX);
+        r->time_ns = time_ns += stripe_take(c, UINT64_MAX);
+        r->payload_bytes =
+            (uint32_t)stripe_take(c, MIN(LOG_RECORD_BYTES_MAX, STRIPE_PAYLOAD_MAX - payload_bytes));
+        r->events = (uint16_t)stripe_take(c, MIN(BLOCK_EVENTS_MAX, STRIPE_EVENTS_MAX - s->events));
+        r->is_whole = stripe_take(c, 1);
+        r->node = (uint16_t)stripe_take(c, UINT16_MAX);
+        r->region = (uint8_t)stripe_take(c, UINT8_MAX);
+        r->receive_time_ns = time_ns - (uint64_t)wire_unzigzag(stripe_take(c, UINT64_MAX));
+        r->rest_bytes = (uint32_t)stripe_take(c, r->payload_bytes);
+        r->rest_at = rest_at;
+        r->first_place = (uint16_t)s->events;
+        c->is_bad |= r->is_whole
+                         ? r->rest_bytes != r->payload_bytes
+                         : r->events == 0 || r->rest_bytes % sizeof(struct block_range) != 0;
+        payload_bytes += r->payload_bytes;
+        rest_at += r->rest_bytes;
+        s->events += r->events;
+    }
+    assert(s->events <= STRIPE_EVENTS_MAX && rest_at <= STRIPE_PAYLOAD_MAX);
+}
+
+static void take_symbols(struct opening *o)
+{
+    struct stripe *s = o->stripe;
+
+    for (uint32_t i = 0; i < s->symbols; i++)
+        s->symbol[i].bytes = (uint32_t)stripe_take(&o->c, EVENT_SYMBOL_BYTES_MAX);
+    for (uint32_t i = 0; i < s->symbols; i++)
+        s->symbol[i].text = stripe_take_bytes(&o->c, s->symbol[i].bytes);
+}
+
+static void take_columns(struct opening *o)
+{
+    struct stripe *s = o->stripe;
+
+    s->column[STRIPE_WHOLE].kind = WIRE_LENGTH;
+    for (struct stripe_column *k = s->column + STRIPE_FIELDS; k < s->column + s->columns; k++) {
+        k->detail = (uint8_t)stripe_take(&o->c, EVENT_NUMBERS - 1);
+        k->field = (uint32_t)stripe_take(&o->c, UINT32_MAX >> 3);
+        k->kind = (uint8_t)stripe_take(&o->c, STRIPE_REPEATED);
+        k->bit = k->detail != 0 ? EVENT_DETAIL_BIT(k->field) : EVENT_TOP_BIT(k->field);
+        /* No stored event has an enrichment, so such a field is one like those of a producer. */
+        k->bit = k->bit == EVENT_ENRICHMENT ? EVENT_TOP_BIT(0) : k->bit;
+    }
+}
+
+static void take_layout(struct opening *o, struct stripe_layout *l)
+{
+    const struct stripe *s = o->stripe;
+    bool is_in_detail = false;
+
+    l->detail = (uint8_t)stripe_take(&o->c, EVENT_NUMBERS - 1);
+    l->steps = (uint8_t)stripe_take(&o->c, STRIPE_STEPS_MAX);
+    l->step = stripe_take_bytes(&o->c, l->steps);
+    for (unsigned i = 0; !o->c.is_bad && i < l->steps; i++) {
+        const unsigned step = l->step[i];
+
+        if (step == STEP_OPEN_DETAIL || step == STEP_CLOSE_DETAIL) {
+            o->c.is_bad = is_in_detail != (step == STEP_CLOSE_DETAIL);
+            is_in_detail = !is_in_detail;
+            l->fields |= EVENT_TOP_BIT(l->detail);
+        } else if (step < STEPS) {
+            l->fields |= step == STEP_TYPE   ? EVENT_TOP_BIT(sluice_v1_Event_type_tag)
+                         : step == STEP_TIME ? EVENT_TOP_BIT(sluice_v1_Event_timestamp_ns_tag)
+                                             : EVENT_TOP_BIT(sluice_v1_Event_symbol_tag);
+        } else if (step >= STRIPE_FIELDS && step < s->columns) {
+            l->fields |= s->column[step].bit;
+        } else {
+            o->c.is_bad = true;
+        }
+    }
+    o->c.is_bad |= is_in_detail;
+}
+
+static struct stripe_piece take_piece(struct opening *o)
+{
+    struct stripe_piece p = { o->offset, (uint32_t)stripe_take(&o->c, o->end - o->offset), 0 };
+
+    p.crc = (uint32_t)stripe_take(&o->c, UINT32_MAX);
+    o->offset += p.bytes;
+    assert(o->offset <= o->end);
+    return p;
+}
+
+static void take_chunks(struct opening *o)
+{
+    struct stripe *s = o->stripe;
+    struct stripe_cursor *c = &o->c;
+    struct stripe_run *run = s->runs;
+    uint32_t runs = 0, rows = 0;
+
+    for (struct stripe_chunk *k = s->chunk; k < s->chunk + s->chunks; runs += k++->runs) {
+        k->type = (uint8_t)stripe_take(c, BLOCK_TYPES - 1);
+        k->runs = (uint16_t)stripe_take(c, MIN(STRIPE_CHUNK_ROWS, o->runs - runs));
+        k->run = s->runs + runs;
+        k->time_min = stripe_take(c, UINT64_MAX);
+        k->time_max = k->time_min + stripe_take(c, UINT64_MAX - k->time_min);
+        k->light = take_piece(o);
+        k->heavy = take_piece(o);
+        c->is_bad |= k->runs == 0 || s->symbols == 0;
+    }
+    for (uint32_t k = 0; !c->is_bad && k < s->chunks; k++)
+        for (uint32_t i = 0, symbol = 0; i < s->chunk[k].runs; i++)
+            run++->symbol = (uint16_t)(symbol += (uint32_t)stripe_take(c, s->symbols - 1 - symbol));
+    run = s->runs;
+    for (struct stripe_chunk *k = s->chunk; k < s->chunk + s->chunks; rows += k++->rows) {
+        for (uint32_t i = 0; i < k->runs; i++, k->rows += run++->rows) {
+            run->first = k->rows;
+            run->rows = (uint16_t)stripe_take(c, STRIPE_CHUNK_ROWS - k->rows);
+            c->is_bad |= run->rows == 0;
+        }
+    }
+    c->is_bad |= rows != s->events;
+}
+
+/* Gives all lists one block of zeros. */
+static int make_lists(struct opening *o)
+{
+    struct stripe *s = o->stripe;
+    const size_t bytes = s->records * sizeof *s->record + s->symbols * sizeof *s->symbol +
+                         s->chunks * sizeof *s->chunk + s->layouts * sizeof *s->layout +
+                         s->columns * sizeof *s->column + o->runs * sizeof *s->runs;
+
+    s->record = calloc(1, bytes);
+    if (s->record == NULL)
+        return -ENOMEM;
+    s->symbol = (void *)(s->record + s->records);
+    s->chunk = (void *)(s->symbol + s->symbols);
+    s->layout = (void *)(s->chunk + s->chunks);
+    s->column = (void *)(s->layout + s->layouts);
+    s->runs = (void *)(s->column + s->columns);
+    s->memory_bytes += bytes;
+    return 0;
+}
+
+static int take_directory(struct opening *o)
+{
+    struct stripe *s = o->stripe;
+    struct stripe_cursor *c = &o->c;
+
+    c->is_bad = stripe_take(c, STRIPE_VERSION) != STRIPE_VERSION;
+    s->first = stripe_take(c, UINT64_MAX - STRIPE_RECORDS_MAX);
+    s->records = (uint32_t)stripe_take(c, STRIPE_RECORDS_MAX);
+    s->symbols = (uint32_t)stripe_take(c, STRIPE_EVENTS_MAX);
+    s->columns = (uint32_t)stripe_take(c, STRIPE_COLUMNS_MAX);
+    s->layouts = (uint32_t)stripe_take(c, STRIPE_LAYOUTS_MAX);
+    s->chunks = (uint32_t)stripe_take(c, STRIPE_CHUNKS_MAX);
+    o->runs = (uint32_t)stripe_take(c, STRIPE_EVENTS_MAX);
+    if (c->is_bad || s->records == 0 || s->columns < STRIPE_FIELDS || s->layouts == 0)
+        return -EILSEQ;
+    if (make_lists(o) < 0)
+        return -ENOMEM;
+    take_records(o);
+    take_symbols(o);
+    take_columns(o);
+    s->layout[STRIPE_KEPT_WHOLE].fields = EVENT_ALL_FIELDS;
+    for (uint32_t i = 1; i < s->layouts; i++)
+        take_layout(o, &s->layout[i]);
+    take_chunks(o);
+    s->arrivals = take_piece(o);
+    s->rest = take_piece(o);
+    return c->is_bad || wire_left(&c->left) > 0 || o->offset != o->end ? -EILSEQ : 0;
+}
+
+static int unpack_directory(struct opening *o, const uint8_t *stored, size_t bytes)
+{
+    struct stripe *s = o->stripe;
+    uint32_t crc;
+
+    memcpy(&crc, stored, sizeof crc);
+    stored += sizeof crc;
+    bytes -= sizeof crc;
+    const unsigned long long plain_bytes = ZSTD_getFrameContentSize(stored, bytes);
+
+    if (crc != crc32c(0, stored, bytes) || plain_bytes > STRIPE_DIRECTORY_MAX)
+        return -EILSEQ;
+    s->directory = malloc(plain_bytes + STRIPE_SLACK_BYTES);
+    if (s->directory == NULL)
+        return -ENOMEM;
+    s->memory_bytes = sizeof *s + plain_bytes;
+    memset(s->directory + plain_bytes, 0, STRIPE_SLACK_BYTES);
+    o->c.left = wire_init(s->directory, plain_bytes);
+    return ZSTD_decompress(s->directory, plain_bytes, stored, bytes) == plain_bytes ? 0 : -EILSEQ;
+}
+
+int stripe_open(struct stripe **ret, const struct byte_source *from, struct stripe_extent x)
+{
+    struct opening o = { .end = x.bytes - x.directory_bytes };
+    uint8_t *stored;
+    int e;
+
+    if (x.directory_bytes <= sizeof(uint32_t) || x.bytes > STRIPE_BYTES_MAX ||
+        x.directory_bytes > x.bytes)
+        return -EILSEQ;
+    o.stripe = calloc(1, sizeof *o.stripe);
+    stored = malloc(x.directory_bytes);
+    e = o.stripe != NULL && stored != NULL ? 0 : -ENOMEM;
+    e = e ?: byte_source_read(from, stored, x.directory_bytes, o.end);
+    e = e ?: unpack_directory(&o, stored, x.directory_bytes) ?: take_directory(&o);
+    free(stored);
+    if (e < 0)
+        stripe_close(o.stripe);
+    else
+        *ret = o.stripe;
+    return e;
+}
+
+void stripe_close(struct stripe *s)
+{
+    if (s == NULL)
+        return;
+    free(s->record);
+    free(s->directory);
+    free(s);
+}
+
+uint32_t stripe_find_symbol(const struct stripe *s, const void *text, size_t bytes)
+{
+    uint32_t low = 0, high = s->symbols;
+
+    while (low < high) {
+        const uint32_t middle = low + (high - low) / 2;
+
+        if (stripe_compare_symbol(&s->symbol[middle], text, bytes) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+unsigned stripe_find_column(const struct stripe *s, unsigned detail, uint32_t field, unsigned kind)
+{
+    for (unsigned i = STRIPE_FIELDS; i < s->columns; i++)
+        if (s->column[i].detail == detail && s->column[i].field == field &&
+            s->column[i].kind == kind)
+            return i;
+    return STRIPE_ABSENT;
+}
+
+const struct stripe_record *stripe_record_at(const struct stripe *s, uint32_t place)
+{
+    const struct stripe_record *r = s->record;
+
+    assert(place < s->events);
+    for (uint32_t n = s->records; n > 1; n -= n / 2)
+        r += r[n / 2].first_place <= place ? n / 2 : 0;
+    assert(place - r->first_place < r->events);
+    return r;
+}

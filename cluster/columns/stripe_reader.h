@@ -1,0 +1,31 @@
+/*
+ * stripe_reader.h - the state of a stripe's reader, for stripe_load.c and stripe_restore.c.
+ */
+#ifndef SLUICE_CLUSTER_COLUMNS_STRIPE_READER_H
+#define SLUICE_CLUSTER_COLUMNS_STRIPE_READER_H
+
+#include <zstd.h>
+
+#include "cluster/columns/stripe_format.h"
+
+/* Where the event of a place is. */
+struct stripe_row {
+    uint16_t chunk, row, symbol;
+};
+
+struct stripe_reader {
+    const struct stripe *stripe;
+    /* These are in the slabs. */
+    struct stripe_vector **vector; /* for each chunk; NULL, or without values: not loaded */
+    uint32_t *receive_delta;       /* by place; NULL: not loaded */
+    const uint8_t *rest;
+    struct stripe_row *row; /* by place; NULL until everything is loaded */
+    size_t text_bytes;
+
+    struct slab *slabs, *slab; /* all, and the one that is being filled */
+    size_t slabs_bytes;
+    struct buffer light, heavy;
+    ZSTD_DCtx *zstd;
+};
+
+#endif
