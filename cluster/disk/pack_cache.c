@@ -92,8 +92,49 @@ static void trim_frames(struct pack_cache *c, unsigned keep)
     }
 }
 
-struct cached_frame *pack_cache_take_frame(struct pack_cache *c, uint64_t id, uint32_t number)
+static void trim_stripes(struct pack_cache *c)
 {
+    size_t kept = 0;
+
+    for (struct cached_frame *f = c->frames; f != NULL; f = f->next) {
+        const size_t bytes = unpacker_stripe_bytes(f->unpacker);
+
+        if (kept > 0 && kept + bytes > c->stripe_bytes_max)
+            unpacker_free_stripe(f->unpacker);
+        else
+            kept += bytes;
+    }
+}
+
+/* Gives u the frame's stripe, or else the memory of a stripe that would have to make room for it.
+ * The frames that were made of a stripe stay in the cache, for readers that follow closely. */
+static void pass_stripe(struct pack_cache *c, const struct pack *p, const struct pack_frame *frame,
+                        struct unpacker *u)
+{
+    struct unpacker *oldest = NULL;
+    size_t kept = 0;
+
+    if (unpacker_has_stripe(u, p, frame))
+        return;
+    for (struct cached_frame *f = c->frames; f != NULL; f = f->next) {
+        const size_t bytes = unpacker_stripe_bytes(f->unpacker);
+
+        if (unpacker_has_stripe(f->unpacker, p, frame)) {
+            unpacker_swap_stripes(u, f->unpacker);
+            return;
+        }
+        oldest = bytes > 0 ? f->unpacker : oldest;
+        kept += bytes;
+    }
+    if (oldest != NULL && unpacker_stripe_bytes(u) == 0 &&
+        kept + unpacker_stripe_bytes(oldest) > c->stripe_bytes_max)
+        unpacker_swap_stripes(u, oldest);
+}
+
+struct cached_frame *pack_cache_take_frame(struct pack_cache *c, uint64_t id, const struct pack *p,
+                                           const struct pack_frame *frame)
+{
+    const uint32_t number = (uint32_t)(frame - p->frame);
     struct cached_frame **at = &c->frames, *f;
 
     pthread_mutex_lock(&c->lock);
@@ -117,6 +158,11 @@ struct cached_frame *pack_cache_take_frame(struct pack_cache *c, uint64_t id, ui
         f->id = id;
         f->number = number;
     }
+    if (f != NULL && f->record == NULL && pack_stripe_of(p, frame->range.first) != NULL) {
+        pthread_mutex_lock(&c->lock);
+        pass_stripe(c, p, frame, f->unpacker);
+        pthread_mutex_unlock(&c->lock);
+    }
     return f;
 }
 
@@ -127,6 +173,7 @@ void pack_cache_give_frame(struct pack_cache *c, struct cached_frame *f)
     f->next = c->frames;
     c->frames = f;
     trim_frames(c, c->frames_max);
+    trim_stripes(c);
     pthread_mutex_unlock(&c->lock);
 }
 
@@ -169,10 +216,10 @@ int pack_cache_list(struct pack_cache *c, const struct pack_name *name, struct s
 
 static uint32_t stored_bytes(const struct pack *p, const struct pack_segment *s)
 {
-    uint64_t sum = (p->bytes - p->sections_offset) / p->segments;
+    const struct pack_extent *last = &p->frame[s->frame + s->frames - 1].extent;
+    const uint64_t sum = (p->bytes - p->sections_offset) / p->segments + last->offset +
+                         last->bytes - p->frame[s->frame].extent.offset;
 
-    for (uint32_t i = 0; i < s->frames; i++)
-        sum += p->frame[s->frame + i].extent.bytes;
     return sum < UINT32_MAX ? (uint32_t)sum : UINT32_MAX;
 }
 

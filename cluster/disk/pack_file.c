@@ -174,6 +174,11 @@ int pack_file_read(const struct pack_file *f, void *buf, size_t bytes, uint64_t 
     assert(f->file >= 0);
     if (offset < t->held_from || offset > t->pack_bytes || bytes > t->pack_bytes - offset)
         return -EILSEQ;
+    if (f->disk->buffered && disk_real_dir(f->disk) >= 0) { /* it needs no alignment */
+        const int e = file_read(f->file, buf, bytes, offset - t->held_from);
+
+        return e == -EIO || e == -ENODATA ? -EILSEQ : e;
+    }
     return read_file(f, buf, bytes, offset - t->held_from);
 }
 

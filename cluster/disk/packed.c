@@ -14,6 +14,8 @@
 #include "base/text_fault.h"
 #include "cluster/log/block.h"
 
+#define GAP_BYTES_MAX (32u << 10) /* between two ranges that are downloaded as one */
+
 static struct tiers_access given;
 static _Thread_local char sentence[PACK_ERROR_BYTES];
 static _Thread_local bool is_of_pack, is_of_hole;
@@ -77,9 +79,8 @@ static int note_hole(const struct pack_range *r)
     return 0;
 }
 
-static int read_source(void *arg, void *buf, size_t bytes, uint64_t offset)
+static int read_pack(struct packed *p, void *buf, size_t bytes, uint64_t offset, bool is_range)
 {
-    struct packed *p = arg;
     /* Only a command without a node leaves sections in the bucket (archive/pack_chain.h). */
     const bool waits = p->waits || (p->pack != NULL && offset >= p->pack->sections_offset);
     int e;
@@ -92,10 +93,22 @@ static int read_source(void *arg, void *buf, size_t bytes, uint64_t offset)
         e = text_fail(p->fetch_error, sizeof p->fetch_error, -EREMOTEIO,
                       "these entries are only in the archive, which is not configured: %.300s",
                       p->file.locator);
+    else if (is_range && given.read_range != NULL)
+        e = given.read_range(given.arg, p->file.locator, buf, bytes, offset, waits, p->fetch_error);
     else
         e = given.read(given.arg, p->file.locator, buf, bytes, offset, waits, p->fetch_error);
     is_of_pack = e == -ENOMEDIUM;
     return e == -EREMOTEIO || e == -ENOMEDIUM ? tiers_unavailable(p->fetch_error) : e;
+}
+
+static int read_source(void *arg, void *buf, size_t bytes, uint64_t offset)
+{
+    return read_pack(arg, buf, bytes, offset, false);
+}
+
+static int read_range(void *arg, void *buf, size_t bytes, uint64_t offset)
+{
+    return read_pack(arg, buf, bytes, offset, true);
 }
 
 int packed_open(struct packed **ret, struct disk *d, struct pack_cache *cache,
@@ -161,17 +174,24 @@ static int fetch_failed(struct packed *p, const struct pack_frame *f, int e)
     return e;
 }
 
+int packed_check_hole(const struct packed *p, uint64_t index)
+{
+    const struct tiers_hole *h = p->file.name.stub ? tiers_hole_at(index) : NULL;
+
+    return h != NULL ? tiers_refuse_hole(h) : 0;
+}
+
 int packed_take_frame(struct packed *p, const struct pack_frame *f, struct cached_frame **ret)
 {
     struct cached_frame *c;
-    int e = 0;
+    int e = packed_check_hole(p, f->range.first); /* whatever the caches have */
 
     assert(f >= p->pack->frame && f < p->pack->frame + p->pack->frames);
-    if (p->file.name.stub && tiers_hole_at(f->range.first) != NULL) /* whatever the caches have */
-        return tiers_refuse_hole(tiers_hole_at(f->range.first));
+    if (e < 0)
+        return e;
     if (f == p->failed)
         return p->failure;
-    c = pack_cache_take_frame(p->cache, p->file.name.id, (uint32_t)(f - p->pack->frame));
+    c = pack_cache_take_frame(p->cache, p->file.name.id, p->pack, f);
     if (c == NULL)
         return text_fail(sentence, sizeof sentence, -ENOMEM, "out of memory");
     p->fetch_error[0] = '\0';
@@ -195,6 +215,66 @@ int packed_take_frame(struct packed *p, const struct pack_frame *f, struct cache
     p->failure = e;
     return e;
 }
+
+/* --- ranges of stripes ------------------------------------------------------------------------ */
+
+static bool is_in_bucket(const struct packed *p, const struct pack_stripe *g)
+{
+    return g->stored.offset < p->file.trailer.held_from;
+}
+
+int packed_read_stripe(struct packed *p, const struct pack_stripe *g, void *buf, size_t bytes,
+                       uint64_t offset)
+{
+    const struct byte_source from = { read_range, p, p->source.bytes, p->source.name };
+
+    if (is_in_bucket(p, g))
+        p->fetch_error[0] = '\0';
+    return pack_stripe_read(p->pack, &from, g, buf, bytes, offset);
+}
+
+static int compare_spans(const void *a, const void *b)
+{
+    const struct pack_span *x = a, *y = b;
+
+    return (x->offset > y->offset) - (x->offset < y->offset);
+}
+
+void packed_announce(const struct packed *p, const struct pack_stripe *g, struct pack_span *span,
+                     size_t n)
+{
+    if (!is_in_bucket(p, g) || given.announce == NULL || n == 0)
+        return;
+    qsort(span, n, sizeof *span, compare_spans);
+    for (size_t i = 0; i < n;) {
+        const uint64_t from = span[i].offset;
+        uint64_t to = from;
+
+        for (; i < n && span[i].offset <= to + GAP_BYTES_MAX; i++)
+            to = MAX(to, span[i].offset + span[i].bytes);
+        to = MIN(to, g->extent.bytes);
+        if (from < to) {
+            const struct pack_span stored = pack_stripe_span(p->pack, g, from, to - from);
+
+            given.announce(given.arg, p->file.locator, stored.bytes, stored.offset);
+        }
+    }
+}
+
+int packed_stripe_failed(struct packed *p, const struct pack_stripe *g, int e)
+{
+    assert(e < 0);
+    if (is_in_bucket(p, g) && (e == -EILSEQ || e == -EREMOTEIO))
+        return fetch_failed(p, &p->pack->frame[g->frame], e);
+    if (e == -EILSEQ)
+        return text_fail(sentence, sizeof sentence, e,
+                         "the pack %s is damaged or altered in the stripe at byte %" PRIu64,
+                         p->source.name, g->stored.offset);
+    return text_fail(sentence, sizeof sentence, e, "cannot read the pack %s: %s", p->source.name,
+                     strerror(-e));
+}
+
+/* --- a segment's file ------------------------------------------------------------------------- */
 
 /* A part of the segment's file, which is zero until something is put into it. */
 struct window {

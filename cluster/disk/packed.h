@@ -35,6 +35,14 @@ void packed_close(struct packed *p); /* safe on NULL */
 
 /* Unpacks a frame, or takes it from the cache. pack_cache_give_frame() must follow. */
 int packed_take_frame(struct packed *p, const struct pack_frame *f, struct cached_frame **ret);
+/* These four are described in sealed.h, under struct sealed_stripe. */
+int packed_check_hole(const struct packed *p, uint64_t index);
+int packed_read_stripe(struct packed *p, const struct pack_stripe *g, void *buf, size_t bytes,
+                       uint64_t offset);
+void packed_announce(const struct packed *p, const struct pack_stripe *g, struct pack_span *span,
+                     size_t n);
+int packed_stripe_failed(struct packed *p, const struct pack_stripe *g, int e);
+
 /* The segment's last record that belongs to the log. A cut may have ended a stub before the
  * segment's end, and the two functions below know nothing of the records after that. */
 uint64_t packed_last(const struct packed *p);

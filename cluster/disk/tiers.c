@@ -18,7 +18,8 @@ _Static_assert(TIERS_ERROR_BYTES == PACK_ERROR_BYTES, "the same sentences");
 
 static struct pack_cache readers = { .lock = PTHREAD_MUTEX_INITIALIZER,
                                      .packs_max = 16,
-                                     .frames_max = 8 };
+                                     .frames_max = 8,
+                                     .stripe_bytes_max = 16u << 20 };
 
 const char *tiers_strerror(int e)
 {

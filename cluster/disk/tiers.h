@@ -37,12 +37,17 @@ struct segment;
 /* The keys and hooks that the process gives this layer. Every member may be NULL. */
 struct tiers_access {
     struct keyring *ring; /* also encrypts new local packs */
-    /* Reads one whole frame of a pack in the bucket. It is called by any thread but the workers and
+    /* Reads one whole frame or stripe of a pack in the bucket. It is called by any thread but the workers and
      * the cluster thread. Returns 0, or -EREMOTEIO with a sentence, or -ENOMEDIUM with one if the
      * bucket says that this pack is frozen, missing or truncated. Without `wait`, it returns
      * -EINPROGRESS at once unless the frame is cached, and fetches it in the background. */
     int (*read)(void *arg, const char *locator, void *buf, size_t bytes, uint64_t offset, bool wait,
                 char error[TIERS_ERROR_BYTES]);
+    /* The same for a part of a stripe. It downloads no other bytes. */
+    int (*read_range)(void *arg, const char *locator, void *buf, size_t bytes, uint64_t offset,
+                      bool wait, char error[TIERS_ERROR_BYTES]);
+    /* Begins to download a range that will be read soon. */
+    void (*announce)(void *arg, const char *locator, size_t bytes, uint64_t offset);
     /* That frame has failed its check, so no cache should keep it. */
     void (*refused)(void *arg, const char *locator, uint64_t offset);
     /* Adds the sections of a segment whose records were just written. dir: the log's directory. */

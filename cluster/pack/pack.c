@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <sys/param.h>
 #include <zstd.h>
@@ -17,6 +18,7 @@
 struct unpacker {
     ZSTD_DCtx *zstd;
     struct buffer stored;
+    struct pack_loaded loaded;
     struct pack_record record[PACK_FRAME_RECORDS_MAX];
     _Alignas(8) uint8_t payloads[PACK_FRAME_PAYLOAD_MAX];
     uint8_t plain[PACK_FRAME_PLAIN_MAX];
@@ -63,8 +65,13 @@ int pack_read_piece(const struct pack *p, const struct byte_source *from,
     if (p->key_id[0] == '\0')
         return 0;
     assert(b->bytes > CIPHER_TAG_BYTES);
-    b->bytes -= CIPHER_TAG_BYTES;
-    e = cipher_decrypt(&p->private->cipher, PACK_LABEL, x->offset, b->data, b->bytes);
+    if (pack_extent_is_stripe(x)) {
+        b->bytes = x->plain_bytes;
+        e = pack_decrypt_pages(p, (struct pack_span){ x->offset, x->bytes }, b->data);
+    } else {
+        b->bytes -= CIPHER_TAG_BYTES;
+        e = cipher_decrypt(&p->private->cipher, PACK_LABEL, x->offset, b->data, b->bytes);
+    }
     if (e == -EILSEQ)
         return altered(from, x, "the encrypted bytes are not authentic", error);
     return e < 0 ? unreadable(from, e, error) : 0;
@@ -114,8 +121,19 @@ bool pack_range_join(struct pack_range *r, const struct pack_range *next)
 
 static bool extent_is_good(const struct pack *p, const struct pack_extent *x, uint32_t plain_max)
 {
-    return x->bytes > (p->key_id[0] != '\0' ? CIPHER_TAG_BYTES : 0) &&
+    return !pack_extent_is_stripe(x) && x->bytes > (p->key_id[0] != '\0' ? CIPHER_TAG_BYTES : 0) &&
            x->plain_bytes <= plain_max && x->bytes <= ZSTD_COMPRESSBOUND(x->plain_bytes) + 1024;
+}
+
+static bool frame_extent_is_good(const struct pack *p, const struct pack_extent *x)
+{
+    const uint64_t tags =
+        p->key_id[0] != '\0' ? howmany((uint64_t)x->plain_bytes, PACK_PAGE_BYTES) : 0;
+
+    if (!pack_extent_is_stripe(x))
+        return extent_is_good(p, x, PACK_FRAME_PLAIN_MAX);
+    return x->directory_bytes <= x->plain_bytes && x->plain_bytes <= STRIPE_BYTES_MAX &&
+           x->bytes == x->plain_bytes + tags * CIPHER_TAG_BYTES;
 }
 
 static bool segment_is_good(const struct pack *p, const struct pack_segment *s)
@@ -126,7 +144,7 @@ static bool segment_is_good(const struct pack *p, const struct pack_segment *s)
         p->frame[s->frame].segment_offset != LOG_ALIGN)
         return false;
     for (const struct pack_frame *f = &p->frame[s->frame]; f < &p->frame[s->frame + s->frames]; f++)
-        if (!extent_is_good(p, &f->extent, PACK_FRAME_PLAIN_MAX) || f->range.first == 0 ||
+        if (!frame_extent_is_good(p, &f->extent) || f->range.first == 0 ||
             f->range.last < f->range.first || f->range.last == UINT64_MAX ||
             f->range.last - f->range.first >= PACK_FRAME_RECORDS_MAX ||
             f->segment_offset % LOG_ALIGN != 0 || f->segment_offset >= s->end_offset ||
@@ -137,14 +155,30 @@ static bool segment_is_good(const struct pack *p, const struct pack_segment *s)
            s->segment_bytes % LOG_ALIGN == 0 && s->end_offset <= s->segment_bytes;
 }
 
+const struct pack_frame *pack_next_piece(const struct pack *p, const struct pack_frame *f)
+{
+    const struct pack_segment *s = pack_segment_of(p, f->range.first);
+    const struct pack_frame *next = f + 1;
+
+    assert(s != NULL);
+    while (pack_extent_is_stripe(&f->extent) && next < p->frame + s->frame + s->frames &&
+           memcmp(&next->extent, &f->extent, sizeof f->extent) == 0)
+        next++;
+    return next;
+}
+
 /* Do the pieces fill the file? Then no byte is without a check. */
 static bool pieces_are_good(struct pack *p)
 {
     uint64_t offset = 0;
 
-    for (uint32_t i = 0; i < p->frames; offset += p->frame[i++].extent.bytes)
-        if (p->frame[i].extent.offset != offset)
+    for (const struct pack_frame *f = p->frame; f < p->frame + p->frames;
+         f = pack_next_piece(p, f)) {
+        if (f->extent.offset != offset)
             return false;
+        offset += f->extent.bytes;
+        p->stripes += pack_extent_is_stripe(&f->extent);
+    }
     p->sections_offset = offset;
     for (const struct pack_section *s = p->section; s < p->section + p->sections; s++) {
         if (s->extent.offset != offset || !extent_is_good(p, &s->extent, PACK_SECTION_BYTES_MAX) ||
@@ -179,6 +213,28 @@ static bool take_directory(struct pack *p, uint64_t bytes)
     return frames == p->frames && pieces_are_good(p);
 }
 
+/* Returns false if there is no memory. */
+static bool list_stripes(struct pack *p)
+{
+    struct pack_stripe *g = calloc(p->stripes, sizeof *g);
+
+    assert(p->stripes > 0);
+    p->stripe = p->private->stripes = g;
+    for (const struct pack_frame *f = p->frame, *next; g != NULL && f < p->frame + p->frames;
+         f = next) {
+        next = pack_next_piece(p, f);
+        if (!pack_extent_is_stripe(&f->extent))
+            continue;
+        g->extent = (struct stripe_extent){ f->extent.plain_bytes, f->extent.directory_bytes };
+        g->stored = f->extent;
+        g->frame = (uint32_t)(f - p->frame);
+        for (; f < next; f++, g->frames++)
+            (void)pack_range_join(&g->range, &f->range);
+        g++;
+    }
+    return p->stripe != NULL;
+}
+
 static int read_trailer(const struct byte_source *from, struct pack_trailer *t, char *error)
 {
     int e = from->bytes >= sizeof *t ? byte_source_read(from, t, sizeof *t, from->bytes - sizeof *t)
@@ -191,7 +247,7 @@ static int read_trailer(const struct byte_source *from, struct pack_trailer *t, 
     if (t->crc != crc32c(0, t, offsetof(struct pack_trailer, crc)))
         return pack_error(error, -EILSEQ, "the pack %s is damaged or altered at its end",
                           from->name);
-    if (t->version != PACK_VERSION)
+    if (t->version != PACK_VERSION && t->version != PACK_VERSION_STRIPES)
         return pack_error(error, -EPROTONOSUPPORT,
                           "the pack %s has version %" PRIu32 ", which this build cannot read",
                           from->name, t->version);
@@ -216,6 +272,7 @@ int pack_read_key(const struct byte_source *from, struct cipher_key *ret,
 int pack_open(struct pack **ret, const struct byte_source *from, struct keyring *ring,
               char error[PACK_ERROR_BYTES])
 {
+    static _Atomic uint64_t serials;
     struct pack_trailer t = { 0 };
     struct pack *p;
     int e = read_trailer(from, &t, error);
@@ -226,6 +283,7 @@ int pack_open(struct pack **ret, const struct byte_source *from, struct keyring 
     if (p == NULL)
         return unreadable(from, -ENOMEM, error);
     p->private = (struct pack_private *)(p + 1);
+    p->private->serial = ++serials;
     p->bytes = from->bytes;
     p->directory_offset = t.directory.offset;
     if (t.key.id[0] != '\0') {
@@ -236,8 +294,11 @@ int pack_open(struct pack **ret, const struct byte_source *from, struct keyring 
         e = altered(from, &t.directory, "the directory has an impossible size", error);
     if (e == 0)
         e = read_whole(p, from, &t.directory, &p->private->directory, error);
-    if (e == 0 && !take_directory(p, t.directory.plain_bytes))
+    if (e == 0 && (!take_directory(p, t.directory.plain_bytes) ||
+                   (p->stripes > 0) != (t.version == PACK_VERSION_STRIPES)))
         e = altered(from, &t.directory, "the directory contradicts itself", error);
+    if (e == 0 && p->stripes > 0 && !list_stripes(p))
+        e = unreadable(from, -ENOMEM, error);
     if (e < 0)
         pack_close(p);
     else
@@ -251,6 +312,7 @@ void pack_close(struct pack *p)
         return;
     cipher_fini(&p->private->cipher);
     free(p->private->directory);
+    free(p->private->stripes);
     free(p);
 }
 
@@ -269,6 +331,11 @@ static int compare_frame(const void *index, const void *frame)
     return compare_range(*(const uint64_t *)index, &((const struct pack_frame *)frame)->range);
 }
 
+static int compare_stripe(const void *index, const void *stripe)
+{
+    return compare_range(*(const uint64_t *)index, &((const struct pack_stripe *)stripe)->range);
+}
+
 const struct pack_segment *pack_segment_of(const struct pack *p, uint64_t index)
 {
     return bsearch(&index, p->segment, p->segments, sizeof *p->segment, compare_segment);
@@ -277,6 +344,13 @@ const struct pack_segment *pack_segment_of(const struct pack *p, uint64_t index)
 const struct pack_frame *pack_frame_of(const struct pack *p, uint64_t index)
 {
     return bsearch(&index, p->frame, p->frames, sizeof *p->frame, compare_frame);
+}
+
+const struct pack_stripe *pack_stripe_of(const struct pack *p, uint64_t index)
+{
+    if (p->stripes == 0)
+        return NULL;
+    return bsearch(&index, p->stripe, p->stripes, sizeof *p->stripe, compare_stripe);
 }
 
 const struct pack_section *pack_section_of(const struct pack *p, uint64_t first, const char *name)
@@ -305,6 +379,7 @@ int unpacker_open(struct unpacker **ret)
         return -ENOMEM;
     }
     u->stored = (struct buffer){ 0 };
+    u->loaded = (struct pack_loaded){ 0 };
     *ret = u;
     return 0;
 }
@@ -314,38 +389,94 @@ void unpacker_close(struct unpacker *u)
     if (u == NULL)
         return;
     ZSTD_freeDCtx(u->zstd);
+    pack_loaded_fini(&u->loaded);
     free(u->stored.data);
     free(u);
 }
 
-/* From u->stored. Returns what is wrong, or NULL. */
-static const char *unpack(const struct pack *p, const struct pack_frame *f, const uint8_t *hash_key,
-                          struct unpacker *u)
+bool unpacker_has_stripe(const struct unpacker *u, const struct pack *p, const struct pack_frame *f)
+{
+    return pack_loaded_has(&u->loaded, p, f);
+}
+
+size_t unpacker_stripe_bytes(const struct unpacker *u)
+{
+    const struct pack_loaded *l = &u->loaded;
+
+    return (l->reader != NULL ? stripe_reader_bytes(l->reader) : 0) +
+           (l->stripe != NULL ? l->stripe->memory_bytes : 0);
+}
+
+void unpacker_swap_stripes(struct unpacker *a, struct unpacker *b)
+{
+    const struct pack_loaded of_a = a->loaded;
+
+    a->loaded = b->loaded;
+    b->loaded = of_a;
+}
+
+void unpacker_free_stripe(struct unpacker *u) { pack_loaded_fini(&u->loaded); }
+
+/* Decompresses the piece of f from u->stored. Returns 0, -EILSEQ or -ENOMEM. */
+static int decompress(const struct pack *p, const struct pack_frame *f, struct unpacker *u)
+{
+    int e;
+
+    if (!pack_extent_is_stripe(&f->extent))
+        return ZSTD_decompressDCtx(u->zstd, u->plain, sizeof u->plain, u->stored.data,
+                                   u->stored.bytes) == f->extent.plain_bytes
+                   ? 0
+                   : -EILSEQ;
+    e = pack_loaded_take(&u->loaded, p, pack_stripe_of(p, f->range.first), u->stored.data);
+    buffer_fini(&u->stored); /* a cache has many unpackers, and few stripes */
+    return e;
+}
+
+static int not_decompressed(const struct byte_source *from, const struct pack_frame *f, int e,
+                            char *error)
+{
+    return e == -EILSEQ ? altered(from, &f->extent, "the bytes cannot be decompressed", error)
+                        : unreadable(from, e, error);
+}
+
+/* Makes the records of f, whose piece is decompressed. Are they the right ones? */
+static bool rebuild(const struct pack *p, const struct pack_frame *f, const uint8_t *hash_key,
+                    struct unpacker *u)
 {
     const struct pack_segment *s = pack_segment_of(p, f->range.first);
     const struct pack_record *last = &u->record[f->range.last - f->range.first];
+    const bool is_rebuilt = pack_extent_is_stripe(&f->extent)
+                                ? pack_loaded_get(&u->loaded, f, hash_key, u->payloads, u->record)
+                                : pack_columns_get(f, hash_key, u->plain, u->payloads, u->record);
 
     assert(s != NULL && f >= p->frame && f < p->frame + p->frames);
-    if (ZSTD_decompressDCtx(u->zstd, u->plain, sizeof u->plain, u->stored.data, u->stored.bytes) !=
-        f->extent.plain_bytes)
-        return "the bytes cannot be decompressed";
-    if (!pack_columns_get(f, hash_key, u->plain, u->payloads, u->record) ||
-        last->segment_offset + record_bytes(last->record.payload_bytes) !=
-            (f->range.last == s->range.last ? s->end_offset : f[1].segment_offset))
-        return "the records do not fit the hash chain";
-    return NULL;
+    return is_rebuilt && last->segment_offset + record_bytes(last->record.payload_bytes) ==
+                             (f->range.last == s->range.last ? s->end_offset : f[1].segment_offset);
+}
+
+static int not_rebuilt(const struct byte_source *from, const struct pack_frame *f, char *error)
+{
+    return altered(from, &f->extent, "the records do not fit the hash chain", error);
 }
 
 static int read_frame(const struct pack *p, const struct byte_source *from,
                       const struct pack_frame *f, const uint8_t *hash_key, struct unpacker *u,
                       const struct pack_record **ret, char *error)
 {
-    const int e = pack_read_piece(p, from, &f->extent, &u->stored, error);
-    const char *wrong = e == 0 ? unpack(p, f, hash_key, u) : NULL;
+    if (!unpacker_has_stripe(u, p, f)) {
+        int e = pack_read_piece(p, from, &f->extent, &u->stored, error);
 
-    if (e == 0 && wrong == NULL)
-        *ret = u->record;
-    return wrong != NULL ? altered(from, &f->extent, wrong, error) : e;
+        if (e < 0)
+            return e;
+        if ((e = decompress(p, f, u)) < 0)
+            return not_decompressed(from, f, e, error);
+    }
+    if (!rebuild(p, f, hash_key, u)) {
+        pack_loaded_forget(&u->loaded); /* so that another try reads it again */
+        return not_rebuilt(from, f, error);
+    }
+    *ret = u->record;
+    return 0;
 }
 
 int pack_read_frame(const struct pack *p, const struct byte_source *from,
@@ -367,61 +498,89 @@ int pack_verify(const struct pack *p, const struct byte_source *from, char error
     return pack_verify_with(p, from, NULL, error);
 }
 
+/* A task checks the frames of one piece. An unpacker has room for the records of only one frame. So
+ * with a visitor, the task checks only the first one, and the owner checks the others. */
 struct checking {
     const struct pack *pack;
+    const struct pack_visitor *visitor;
     struct pool_queue queue;
     struct check {
         struct unpacker *unpacker;
-        const struct pack_frame *frame;
-        const char *wrong;
+        const struct pack_frame *frame, *end;
+        int failed; /* of decompress() */
+        bool is_right;
     } slot[POOL_SLOTS_MAX];
 };
 
-static void check_frame(void *arg, unsigned slot)
+static void check_piece(void *arg, unsigned slot)
 {
     struct checking *c = arg;
     struct check *k = &c->slot[slot];
+    const struct pack_frame *end = c->visitor != NULL ? k->frame + 1 : k->end;
 
-    k->wrong = unpack(c->pack, k->frame, c->pack->hash_key, k->unpacker);
+    k->failed = decompress(c->pack, k->frame, k->unpacker);
+    k->is_right = k->failed == 0;
+    for (const struct pack_frame *f = k->frame; k->is_right && f < end; f++)
+        k->is_right = rebuild(c->pack, f, c->pack->hash_key, k->unpacker);
 }
 
-static int give_frame(struct checking *c, const struct byte_source *from,
-                      const struct pack_frame *f, char *error)
+/* Moves *next to the next piece. */
+static int give_piece(struct checking *c, const struct byte_source *from,
+                      const struct pack_frame **next, char *error)
 {
     struct check *k = &c->slot[pool_slot(&c->queue)];
     int e;
 
     if (k->unpacker == NULL && unpacker_open(&k->unpacker) < 0)
         return unreadable(from, -ENOMEM, error);
-    k->frame = f;
-    e = pack_read_piece(c->pack, from, &f->extent, &k->unpacker->stored, error);
+    k->frame = *next;
+    k->end = *next = pack_next_piece(c->pack, k->frame);
+    e = pack_read_piece(c->pack, from, &k->frame->extent, &k->unpacker->stored, error);
     if (e == 0)
         pool_give(&c->queue);
     return e;
 }
 
-static int take_frame(struct checking *c, const struct byte_source *from,
-                      const struct pack_visitor *v, char *error)
+static int take_piece(struct checking *c, const struct byte_source *from, char *error)
 {
     const struct check *k = &c->slot[pool_take(&c->queue)];
+    const struct pack_visitor *v = c->visitor;
 
-    if (k->wrong != NULL)
-        return altered(from, &k->frame->extent, k->wrong, error);
-    for (uint64_t i = 0; v != NULL && i <= k->frame->range.last - k->frame->range.first; i++)
-        v->each(v->arg, &k->unpacker->record[i]);
+    if (k->failed < 0)
+        return not_decompressed(from, k->frame, k->failed, error);
+    if (!k->is_right)
+        return not_rebuilt(from, k->frame, error);
+    for (const struct pack_frame *f = k->frame; v != NULL && f < k->end; f++) {
+        if (f > k->frame && !rebuild(c->pack, f, c->pack->hash_key, k->unpacker))
+            return not_rebuilt(from, f, error);
+        for (uint64_t i = 0; i <= f->range.last - f->range.first; i++)
+            v->each(v->arg, &k->unpacker->record[i]);
+    }
     return 0;
+}
+
+void pack_queue_init(struct pool_queue *q, bool has_stripes, void (*run)(void *, unsigned),
+                     void *arg)
+{
+    pool_queue_init(q, POOL_SLOTS_MAX, run, arg);
+    if (has_stripes)
+        pool_queue_init(q, MIN(howmany(q->slots, 2), PACK_STRIPE_SLOTS_MAX), run, arg);
 }
 
 int pack_verify_with(const struct pack *p, const struct byte_source *from,
                      const struct pack_visitor *v, char error[PACK_ERROR_BYTES])
 {
-    struct checking c = { .pack = p };
+    const struct pack_frame *next = p->frame, *end = p->frame + p->frames;
+    struct checking c = { .pack = p, .visitor = v };
     int e = 0;
 
-    pool_queue_init(&c.queue, p->frames > 1 ? POOL_SLOTS_MAX : 1, check_frame, &c);
-    for (uint32_t i = 0; e == 0 && (i < p->frames || c.queue.tasks > 0);)
-        e = i < p->frames && !pool_is_full(&c.queue) ? give_frame(&c, from, &p->frame[i++], error)
-                                                     : take_frame(&c, from, v, error);
+    if (pack_next_piece(p, next) == end)
+        pool_queue_init(&c.queue, 1, check_piece, &c);
+    else
+        pack_queue_init(&c.queue, p->stripes > 0, check_piece, &c);
+    while (e == 0 && (next < end || c.queue.tasks > 0))
+        e = next < end && !pool_is_full(&c.queue) ? give_piece(&c, from, &next, error)
+                                                  : take_piece(&c, from, error);
     pool_cancel(&c.queue);
     for (unsigned i = 0; i < c.queue.slots; i++)
         unpacker_close(c.slot[i].unpacker);
@@ -440,8 +599,9 @@ int pack_check_sums(const struct pack *p, const struct byte_source *from,
     struct buffer b = { 0 };
     int e = 0;
 
-    for (uint32_t i = 0; e == 0 && i < p->frames; i++)
-        e = pack_read_piece(p, from, &p->frame[i].extent, &b, error);
+    for (const struct pack_frame *f = p->frame; e == 0 && f < p->frame + p->frames;
+         f = pack_next_piece(p, f))
+        e = pack_read_piece(p, from, &f->extent, &b, error);
     for (uint32_t i = 0; e == 0 && i < p->sections; i++)
         e = pack_read_piece(p, from, &p->section[i].extent, &b, error);
     free(b.data);

@@ -6,12 +6,15 @@
  * is checked alone: its records have to lead from the digest before it to the digest after it. A
  * section is a named piece of derived data that belongs to a segment, such as its summary.
  *
+ * A frame's records are either in a piece of its own, or in a stripe (cluster/columns/stripe.h)
+ * that it shares with its neighbours in the segment. A pack may have both kinds.
+ *
  * Packs of the same records may differ in their bytes, so compare digests, never files. A pack
  * contains the cluster's hash key, as the log does, so it can be read with nothing else.
  *
  * Thread:  any that may block. An open pack never changes, so threads may share it.
- * Memory:  a pack: its directory, 160 bytes for each frame. An unpacker: about 3 MiB, and
- *          pack_verify() has one for each slot of the pool.
+ * Memory:  a pack: its directory, 160 bytes for each frame and stripe. An unpacker: about 3 MiB and
+ *          its loaded stripe, and pack_verify() has one for each slot of the pool.
  * Errors:  -EILSEQ (truncated, altered, or no pack), -ENOKEY (the key is missing or wrong),
  *          -EPROTONOSUPPORT (a later version), -ENOMEM, or the source's error; always with one
  *          sentence that names the source.
@@ -21,6 +24,7 @@
 
 #include "base/output/byte_range.h"
 #include "base/crypto/keyring.h"
+#include "cluster/columns/stripe.h"
 #include "cluster/log/log.h"
 
 #define PACK_ERROR_BYTES       KEYRING_ERROR_BYTES
@@ -30,13 +34,13 @@
  * pack keeps only the one that was added last. */
 #define PACK_SECTION_STATE "state"
 
-/* The place of a frame or a section in the pack. */
+/* The place of a frame, a stripe or a section in the pack. */
 struct pack_extent {
     uint64_t offset;
     uint32_t bytes;
-    uint32_t plain_bytes; /* after decompression */
-    uint32_t crc;         /* of the bytes as they are stored */
-    uint32_t zero;
+    uint32_t plain_bytes;     /* after decompression; of a stripe, after decryption */
+    uint32_t crc;             /* of the bytes as they are stored */
+    uint32_t directory_bytes; /* of a stripe; 0: the piece is no stripe */
 };
 
 /* The records of a frame, a segment or a whole pack. */
@@ -55,9 +59,16 @@ struct pack_range {
 bool pack_range_join(struct pack_range *r, const struct pack_range *next);
 
 struct pack_frame {
-    struct pack_extent extent;
+    struct pack_extent extent; /* the frames of a stripe all have that stripe's */
     struct pack_range range;
     uint64_t segment_offset; /* of its first record, in the segment's file */
+};
+
+struct pack_stripe {
+    struct pack_range range;
+    struct stripe_extent extent; /* for stripe_open() */
+    struct pack_extent stored;
+    uint32_t frame, frames; /* its first one, and their number */
 };
 
 /* With range.first and range.before, this is all that segment_encode() needs. */
@@ -76,9 +87,10 @@ struct pack_section {
 
 struct pack {
     struct pack_range range;
-    uint32_t segments, frames, sections;
+    uint32_t segments, frames, stripes, sections;
     const struct pack_segment *segment;
     const struct pack_frame *frame;
+    const struct pack_stripe *stripe;
     const struct pack_section *section;
     uint64_t bytes;
     uint64_t sections_offset;  /* where the last frame ends */
@@ -102,11 +114,29 @@ int pack_read_key(const struct byte_source *from, struct cipher_key *ret,
 /* These return NULL if there is none. */
 const struct pack_segment *pack_segment_of(const struct pack *p, uint64_t index);
 const struct pack_frame *pack_frame_of(const struct pack *p, uint64_t index);
+const struct pack_stripe *pack_stripe_of(const struct pack *p, uint64_t index);
 const struct pack_section *pack_section_of(const struct pack *p, uint64_t first, const char *name);
 
 /* *ret gets s->extent.plain_bytes bytes, which the caller frees. */
 int pack_read_section(const struct pack *p, const struct byte_source *from,
                       const struct pack_section *s, void **ret, char error[PACK_ERROR_BYTES]);
+
+/* Reads bytes of a stripe, with one read of the source, and decrypts them. Offset 0 is the stripe's
+ * first byte. The caller checks them by the stripe's own CRCs. An error has no sentence. */
+int pack_stripe_read(const struct pack *p, const struct byte_source *from,
+                     const struct pack_stripe *g, void *buf, size_t bytes, uint64_t offset);
+struct pack_span {
+    uint64_t offset;
+    uint32_t bytes;
+};
+/* The bytes of the pack that such a read needs. */
+struct pack_span pack_stripe_span(const struct pack *p, const struct pack_stripe *g,
+                                  uint64_t offset, size_t bytes);
+/* Does the opened stripe have the records that the pack's directory says? If not, it is damaged. */
+static inline bool pack_stripe_fits(const struct pack_stripe *g, const struct stripe *opened)
+{
+    return opened->first == g->range.first && opened->records == g->range.last - g->range.first + 1;
+}
 
 /* A record of a frame. record_encode() makes of it what the segment had, but for `durable`. */
 struct pack_record {
@@ -116,10 +146,18 @@ struct pack_record {
     uint8_t before[SHA256_BYTES];
 };
 
-/* The memory for one frame. It has one owner, and serves any number of packs. */
+/* The memory for one frame. It has one owner, and serves any number of packs. It keeps the last
+ * stripe loaded, so that the stripe's other frames need no read. */
 struct unpacker;
 int unpacker_open(struct unpacker **ret);
 void unpacker_close(struct unpacker *u); /* safe on NULL */
+
+/* For a cache. These leave the unpacked records as they are. */
+bool unpacker_has_stripe(const struct unpacker *u, const struct pack *p,
+                         const struct pack_frame *f);
+size_t unpacker_stripe_bytes(const struct unpacker *u);
+void unpacker_swap_stripes(struct unpacker *a, struct unpacker *b);
+void unpacker_free_stripe(struct unpacker *u);
 
 /* Reads a frame and checks it against the chain. (*ret)[i] is the record f->range.first + i, and is
  * borrowed until u is used again. */

@@ -56,6 +56,13 @@ static const struct block_view *view_of(const struct log_record *r, const void *
     return r->type == LOG_EVENTS && block_view(v, payload, r->payload_bytes) == 0 ? v : NULL;
 }
 
+void pack_range_add(struct pack_range *to, const struct log_record *r, const void *payload)
+{
+    struct block_view view;
+
+    add_to_range(to, r, view_of(r, payload, &view));
+}
+
 /* --- apart ------------------------------------------------------------------------------------ */
 
 static void put(struct pack_columns *c, unsigned column, uint64_t value)
@@ -190,10 +197,10 @@ static bool get_block(struct cursor *c, const uint8_t *hash_key, uint32_t events
     return !c->bad;
 }
 
-/* payload has room for the largest one. */
-static bool get_record(struct cursor *c, const uint8_t *hash_key, const struct pack_range *so_far,
+static bool get_record(void *arg, const uint8_t *hash_key, const struct pack_range *so_far,
                        struct log_record *r, uint8_t *payload)
 {
+    struct cursor *c = arg;
     uint32_t events;
 
     r->index = so_far->last + 1;
@@ -224,23 +231,18 @@ static bool find_columns(struct cursor *c, const uint8_t *plain, uint64_t plain_
     return true;
 }
 
-bool pack_columns_get(const struct pack_frame *f, const uint8_t *hash_key, const uint8_t *plain,
-                      uint8_t *payloads, struct pack_record *ret)
+bool pack_rebuild(const struct pack_frame *f, const uint8_t *hash_key, pack_record_fn next,
+                  void *arg, uint8_t *payloads, struct pack_record *ret)
 {
     struct pack_range range = empty_range(f->range.first, f->range.before);
-    struct cursor c = { .bad = false };
     uint64_t offset = f->segment_offset;
     size_t used = 0;
 
     assert(f->range.last - f->range.first < PACK_FRAME_RECORDS_MAX);
-    if (!find_columns(&c, plain, f->extent.plain_bytes))
-        return false;
     for (; range.last < f->range.last; ret++) {
         struct log_record *r = &ret->record;
-        struct block_view view;
 
-        if (used >= PACK_FRAME_PAYLOAD_BYTES ||
-            !get_record(&c, hash_key, &range, r, payloads + used))
+        if (used >= PACK_FRAME_PAYLOAD_BYTES || !next(arg, hash_key, &range, r, payloads + used))
             return false;
         ret->payload = payloads + used;
         ret->segment_offset = offset;
@@ -249,7 +251,7 @@ bool pack_columns_get(const struct pack_frame *f, const uint8_t *hash_key, const
             sha256(r->payload_sha256, ret->payload, r->payload_bytes, NULL, 0);
             pack_extend_chain(range.after, r);
         }
-        add_to_range(&range, r, view_of(r, ret->payload, &view));
+        pack_range_add(&range, r, ret->payload);
         used += roundup(r->payload_bytes, 8);
         offset += record_bytes(r->payload_bytes);
     }
@@ -259,4 +261,13 @@ bool pack_columns_get(const struct pack_frame *f, const uint8_t *hash_key, const
     if (hash_key == NULL)
         memcpy(range.after, f->range.after, SHA256_BYTES);
     return memcmp(&range, &f->range, sizeof range) == 0;
+}
+
+bool pack_columns_get(const struct pack_frame *f, const uint8_t *hash_key, const uint8_t *plain,
+                      uint8_t *payloads, struct pack_record *ret)
+{
+    struct cursor c = { .bad = false };
+
+    return find_columns(&c, plain, f->extent.plain_bytes) &&
+           pack_rebuild(f, hash_key, get_record, &c, payloads, ret);
 }

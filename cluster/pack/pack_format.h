@@ -1,7 +1,7 @@
 /*
  * pack_format.h - the bytes of a pack, for its reader and its writer.
  *
- *   | frames | sections | directory | pack_trailer |
+ *   | frames and stripes | sections | directory | pack_trailer |
  *
  * Frames, sections and the directory are pieces. A piece is compressed by zstd, and in an encrypted
  * pack it is then encrypted (base/crypto/cipher.h). Decompressed, they are:
@@ -21,16 +21,26 @@
  *
  * All else follows from these and the hash key: indexes, digests, CRCs, padding, and the rest of
  * each descriptor. A block that would not come back the same is stored whole.
+ *
+ * A stripe is a piece that takes the place of consecutive frames of one segment. Each of these
+ * frames has the stripe's extent in the directory. A stripe compresses its own columns, so it is
+ * stored as it is. An encrypted pack cuts it into pages, so that a range can be read alone:
+ *
+ *   stripe:    | 4 KiB | tag | 4 KiB | tag | ... | the rest | tag |
+ *
+ * A pack has version 2 if it has a stripe, and otherwise version 1.
  */
 #ifndef SLUICE_CLUSTER_PACK_PACK_FORMAT_H
 #define SLUICE_CLUSTER_PACK_PACK_FORMAT_H
 
 #include "base/crypto/cipher.h"
+#include "base/job/pool.h"
 #include "cluster/pack/pack.h"
 
-#define PACK_MAGIC   0x4b4150454349554cull /* "LUICEPAK" */
-#define PACK_VERSION 1u
-#define PACK_LABEL   "pack" /* for the cipher */
+#define PACK_MAGIC           0x4b4150454349554cull /* "LUICEPAK" */
+#define PACK_VERSION         1u
+#define PACK_VERSION_STRIPES 2u
+#define PACK_LABEL           "pack" /* for the cipher */
 
 #define PACK_DIRECTORY_BYTES_MAX (64u << 20)
 #define PACK_FRAME_PAYLOAD_BYTES (1u << 19) /* a frame ends with the record that reaches this */
@@ -38,6 +48,8 @@
 #define PACK_FRAME_RECORDS_MAX   8192u
 /* An event takes less in the columns than in its block, and a record at most 48 bytes more. */
 #define PACK_FRAME_PLAIN_MAX (PACK_FRAME_PAYLOAD_MAX + 48 * PACK_FRAME_RECORDS_MAX)
+#define PACK_PAGE_BYTES      4096u
+#define PACK_PAGE_STORED     (PACK_PAGE_BYTES + CIPHER_TAG_BYTES)
 
 struct pack_trailer {
     struct pack_extent directory;
@@ -59,7 +71,23 @@ _Static_assert(sizeof(struct pack_section) == 48, "stored");
 struct pack_private {
     struct cipher cipher;
     void *directory;
+    struct pack_stripe *stripes;
+    uint64_t serial; /* above 0, and different for each pack that the process has opened */
 };
+
+static inline bool pack_extent_is_stripe(const struct pack_extent *x)
+{
+    return x->directory_bytes > 0;
+}
+
+/* The next frame that is in another piece than f, or the end of the frames. */
+const struct pack_frame *pack_next_piece(const struct pack *p, const struct pack_frame *f);
+
+/* A task for a stripe needs much more memory than one for a frame. So a queue for stripes has only
+ * one slot for each thread of the pool, up to this limit. */
+#define PACK_STRIPE_SLOTS_MAX 8u
+void pack_queue_init(struct pool_queue *q, bool has_stripes, void (*run)(void *, unsigned),
+                     void *arg);
 
 /* Writes the sentence, and returns e. */
 __attribute__((format(printf, 3, 4))) int pack_error(char *error, int e, const char *format, ...);
@@ -84,10 +112,41 @@ void pack_extend_chain(uint8_t digest[SHA256_BYTES], const struct log_record *r)
 /* Adds the record after c->range.last, but leaves c->range.after to the caller. */
 void pack_columns_put(struct pack_columns *c, const uint8_t *hash_key, const struct log_record *r,
                       const void *payload);
-/* Rebuilds the records of f from its decompressed bytes. payloads has PACK_FRAME_PAYLOAD_MAX bytes.
- * Returns false unless they are exactly those that f->range describes. With hash_key NULL, nothing
- * is hashed. */
+/* The same for only the range, if the record is stored elsewhere. */
+void pack_range_add(struct pack_range *to, const struct log_record *r, const void *payload);
+
+/* Makes the record after so_far->last, but for its payload_sha256, or returns false. The payload
+ * has room for the largest one. */
+typedef bool (*pack_record_fn)(void *arg, const uint8_t *hash_key, const struct pack_range *so_far,
+                               struct log_record *ret, uint8_t *ret_payload);
+/* Rebuilds the records of f. payloads has PACK_FRAME_PAYLOAD_MAX bytes. Returns false unless they
+ * are exactly those that f->range describes. With hash_key NULL, nothing is hashed. */
+bool pack_rebuild(const struct pack_frame *f, const uint8_t *hash_key, pack_record_fn next,
+                  void *arg, uint8_t *payloads, struct pack_record *ret);
+/* pack_rebuild() from the frame's decompressed bytes. */
 bool pack_columns_get(const struct pack_frame *f, const uint8_t *hash_key, const uint8_t *plain,
                       uint8_t *payloads, struct pack_record *ret);
+
+/* --- stripes (pack_stripe.c) ------------------------------------------------------------------ */
+
+/* Decrypts whole pages in place, and moves their bytes together. */
+int pack_decrypt_pages(const struct pack *p, struct pack_span s, uint8_t *data);
+
+/* A stripe with all its columns decoded. All zero: none. */
+struct pack_loaded {
+    uint64_t serial, offset; /* of its pack, and in that */
+    struct stripe *stripe;
+    struct stripe_reader *reader;
+};
+
+/* Loads g from its decrypted bytes, which are not kept. Returns 0, -EILSEQ or -ENOMEM. */
+int pack_loaded_take(struct pack_loaded *l, const struct pack *p, const struct pack_stripe *g,
+                     const void *bytes);
+bool pack_loaded_has(const struct pack_loaded *l, const struct pack *p, const struct pack_frame *f);
+/* pack_rebuild() of one of its frames. */
+bool pack_loaded_get(struct pack_loaded *l, const struct pack_frame *f, const uint8_t *hash_key,
+                     uint8_t *payloads, struct pack_record *ret);
+void pack_loaded_forget(struct pack_loaded *l); /* keeps the memory */
+void pack_loaded_fini(struct pack_loaded *l);
 
 #endif

@@ -1,6 +1,6 @@
 /*
  * pack_writer.c - compresses, encrypts and writes the pieces of a pack, and collects its directory.
- * The pool makes the frames of one segment side by side.
+ * The pool makes the frames or stripes of one segment side by side.
  */
 #include "cluster/pack/pack_writer.h"
 
@@ -11,17 +11,26 @@
 
 #include "base/alloc.h"
 #include "base/job/pool.h"
+#include "cluster/columns/stripe_writer.h"
 #include "cluster/pack/pack_format.h"
 
 #define LEVEL 1 /* zstd's; level 3 saves only 2 % of the bytes of real ticks */
 
-/* A task: copies of a frame's records, and what is made of them. */
+/* A stripe that is not full has fewer full frames than this. */
+#define STRIPE_FRAMES_MAX                                                                          \
+    (STRIPE_PAYLOAD_MAX / PACK_FRAME_PAYLOAD_BYTES + STRIPE_RECORDS_MAX / PACK_FRAME_RECORDS_MAX)
+
+/* A task: copies of a frame's records, and what is made of them. For a stripe, each complete frame
+ * moves on into the stripe's writer. */
 struct draft {
+    struct stripe_writer *stripe;
+    struct pack_frame frame[STRIPE_FRAMES_MAX];
+    unsigned frames; /* those that are complete */
     uint64_t segment_offset;
     size_t records, payload_bytes;
     ZSTD_CCtx *zstd;
     struct buffer piece;
-    size_t plain_bytes;
+    struct pack_extent extent; /* of the piece: plain_bytes and directory_bytes */
     int failed;
     struct pack_columns columns;
     struct log_record record[PACK_FRAME_RECORDS_MAX];
@@ -48,6 +57,8 @@ struct pack_writer {
     size_t segments_room, frames_room, sections_room;
     struct pack_range range; /* of the frames that were written */
 
+    bool uses_stripes, has_stripes;
+    uint32_t stripe_events_min;
     bool takes_records; /* into the last segment, which all drafts belong to */
     uint64_t next;      /* its next record, and the digest before that */
     uint8_t digest[SHA256_BYTES];
@@ -90,41 +101,61 @@ static int compress(struct pack_writer *w, const void *data, size_t bytes)
     return w->failed ?: fail(w, append_compressed(&w->piece, w->zstd, data, bytes));
 }
 
-static int write_piece(struct pack_writer *w, struct buffer *b, size_t plain_bytes,
-                       struct pack_extent *ret)
+/* Encrypts the piece in place, in pages of so many bytes. Each one is followed by its tag. */
+static int encrypt_piece(struct pack_writer *w, struct buffer *b, size_t page_bytes)
 {
-    if (w->failed < 0 || !ALLOC_GROW(b->data, b->room, b->bytes + CIPHER_TAG_BYTES))
-        return fail(w, -ENOMEM);
-    assert(b->bytes > 0 && plain_bytes <= PACK_SECTION_BYTES_MAX);
-    if (w->trailer.key.id[0] != '\0') {
-        if (fail(w, cipher_encrypt(&w->cipher, PACK_LABEL, w->bytes, b->data, b->bytes)) < 0)
-            return w->failed;
-        b->bytes += CIPHER_TAG_BYTES;
+    const size_t pages = howmany(b->bytes, page_bytes);
+    int e = 0;
+
+    if (!ALLOC_GROW(b->data, b->room, b->bytes + pages * CIPHER_TAG_BYTES))
+        return -ENOMEM;
+    for (size_t i = pages; e == 0 && i-- > 0;) {
+        const size_t at = i * (page_bytes + CIPHER_TAG_BYTES);
+        const size_t bytes = MIN(page_bytes, b->bytes - i * page_bytes);
+
+        memmove(b->data + at, b->data + i * page_bytes, bytes);
+        e = cipher_encrypt(&w->cipher, PACK_LABEL, w->bytes + at, b->data + at, bytes);
     }
-    *ret = (struct pack_extent){ .offset = w->bytes,
-                                 .bytes = (uint32_t)b->bytes,
-                                 .plain_bytes = (uint32_t)plain_bytes,
-                                 .crc = crc32c(0, b->data, b->bytes) };
+    b->bytes += pages * CIPHER_TAG_BYTES;
+    return e;
+}
+
+/* x has the piece's plain_bytes and directory_bytes, and gets the rest. */
+static int write_piece(struct pack_writer *w, struct buffer *b, struct pack_extent *x)
+{
+    if (w->failed < 0)
+        return w->failed;
+    assert(b->bytes > 0 && x->plain_bytes <= PACK_SECTION_BYTES_MAX);
+    if (w->trailer.key.id[0] != '\0' &&
+        fail(w, encrypt_piece(w, b, pack_extent_is_stripe(x) ? PACK_PAGE_BYTES : b->bytes)) < 0)
+        return w->failed;
     assert(b->bytes <= UINT32_MAX);
+    x->offset = w->bytes;
+    x->bytes = (uint32_t)b->bytes;
+    x->crc = crc32c(0, b->data, b->bytes);
     w->bytes += b->bytes;
     b->bytes = 0;
-    return fail(w, w->to.write(w->to.arg, b->data, ret->bytes, ret->offset));
+    return fail(w, w->to.write(w->to.arg, b->data, x->bytes, x->offset));
 }
 
 /* These two take the piece, and enter it in the directory. */
-static int add_frame(struct pack_writer *w, struct buffer *piece, struct pack_frame f,
-                     size_t plain_bytes)
+static int add_frames(struct pack_writer *w, struct buffer *piece, struct pack_extent x,
+                      const struct pack_frame *f, size_t n)
 {
     struct pack_segment *s = &w->segment[w->directory.segments - 1];
 
-    assert(w->directory.segments > 0 && f.segment_offset % LOG_ALIGN == 0);
-    if (!pack_range_join(&w->range, &f.range) || !pack_range_join(&s->range, &f.range))
-        return fail_chain(w, f.range.first);
-    if (!ALLOC_GROW(w->frame, w->frames_room, w->directory.frames + 1))
+    assert(w->directory.segments > 0 && (n == 1 || pack_extent_is_stripe(&x)));
+    for (size_t i = 0; i < n; i++) {
+        assert(f[i].segment_offset % LOG_ALIGN == 0);
+        if (!pack_range_join(&w->range, &f[i].range) || !pack_range_join(&s->range, &f[i].range))
+            return fail_chain(w, f[i].range.first);
+    }
+    if (!ALLOC_GROW(w->frame, w->frames_room, w->directory.frames + n))
         return fail(w, -ENOMEM);
-    write_piece(w, piece, plain_bytes, &f.extent);
-    w->frame[w->directory.frames++] = f;
-    s->frames++;
+    write_piece(w, piece, &x);
+    w->has_stripes |= pack_extent_is_stripe(&x);
+    for (size_t i = 0; i < n; i++, s->frames++)
+        w->frame[w->directory.frames++] = (struct pack_frame){ x, f[i].range, f[i].segment_offset };
     return w->failed;
 }
 
@@ -156,16 +187,14 @@ static int write_sections(struct pack_writer *w)
         assert(x->bytes <= w->piece.room); /* it has been there */
         memcpy(w->piece.data, w->held.data + x->offset, x->bytes);
         w->piece.bytes = x->bytes;
-        write_piece(w, &w->piece, x->plain_bytes, x);
+        write_piece(w, &w->piece, x);
     }
     w->held.bytes = 0;
     return w->failed;
 }
 
-static void make_frame(void *arg, unsigned slot)
+static void make_frame(const struct pack_writer *w, struct draft *d)
 {
-    const struct pack_writer *w = arg;
-    struct draft *d = w->draft[slot];
     struct pack_columns *c = &d->columns;
 
     _Static_assert(offsetof(struct draft, column) ==
@@ -179,17 +208,73 @@ static void make_frame(void *arg, unsigned slot)
         const uint8_t *from = c->begin[i] - (i == PACK_SHAPES ? sizeof d->column_bytes : 0);
 
         d->failed = append_compressed(&d->piece, d->zstd, from, (size_t)(c->end[i] - from));
-        d->plain_bytes += (size_t)(c->end[i] - from);
+        d->extent.plain_bytes += (uint32_t)(c->end[i] - from);
     }
-    assert(d->plain_bytes <= PACK_FRAME_PLAIN_MAX);
+    assert(d->extent.plain_bytes <= PACK_FRAME_PLAIN_MAX);
+}
+
+static void make_stripe(struct draft *d)
+{
+    struct stripe_extent x = { 0 };
+
+    d->failed = stripe_writer_end(d->stripe, &d->piece, &x);
+    assert(d->failed < 0 || (x.bytes == d->piece.bytes && x.bytes <= STRIPE_BYTES_MAX));
+    d->extent =
+        (struct pack_extent){ .plain_bytes = x.bytes, .directory_bytes = x.directory_bytes };
+}
+
+static void end_frame(struct draft *d)
+{
+    const struct pack_range *r = &d->columns.range;
+
+    assert(d->frames < STRIPE_FRAMES_MAX && d->records > 0 && r->last - r->first + 1 == d->records);
+    d->frame[d->frames++] = (struct pack_frame){ .range = *r, .segment_offset = d->segment_offset };
+    d->records = d->payload_bytes = 0;
+}
+
+static void make_piece(void *arg, unsigned slot)
+{
+    const struct pack_writer *w = arg;
+    struct draft *d = w->draft[slot];
+
+    assert((d->frames > 0) != (d->records > 0));
+    if (d->frames > 0) {
+        make_stripe(d);
+    } else {
+        make_frame(w, d);
+        end_frame(d);
+    }
+}
+
+static int move_to_stripe(struct pack_writer *w, struct draft *d)
+{
+    int e = d->stripe == NULL ? stripe_writer_open(&d->stripe) : 0;
+
+    for (size_t i = 0, at = 0; e == 0 && i < d->records; i++) {
+        e = stripe_writer_add(d->stripe, &d->record[i], d->payloads + at, w->directory.hash_key);
+        pack_range_add(&d->columns.range, &d->record[i], d->payloads + at);
+        at += roundup(d->record[i].payload_bytes, 8);
+    }
+    if (e == 0)
+        end_frame(d);
+    return fail(w, e);
+}
+
+/* Is the open frame all that its segment has, with too few events for a stripe? */
+static bool is_tiny(const struct pack_writer *w, const struct draft *d)
+{
+    struct pack_range r = d->columns.range;
+
+    if (d->segment_offset != LOG_ALIGN)
+        return false;
+    for (size_t i = 0, at = 0; i < d->records; at += roundup(d->record[i].payload_bytes, 8), i++)
+        pack_range_add(&r, &d->record[i], d->payloads + at);
+    return r.events < w->stripe_events_min;
 }
 
 static int write_draft(struct pack_writer *w, struct draft *d)
 {
-    const struct pack_frame f = { .range = d->columns.range, .segment_offset = d->segment_offset };
-
-    assert(d->records > 0 && f.range.last - f.range.first + 1 == d->records);
-    return fail(w, d->failed) ?: add_frame(w, &d->piece, f, d->plain_bytes);
+    return fail(w, d->failed) ?: add_frames(w, &d->piece, d->extent, d->frame, d->frames);
 }
 
 static int write_drafts(struct pack_writer *w, unsigned left)
@@ -212,14 +297,14 @@ static int open_draft(struct pack_writer *w)
     if (d == NULL || d->zstd == NULL)
         return fail(w, -ENOMEM);
     assert(d->piece.bytes == 0);
-    d->records = d->payload_bytes = d->plain_bytes = 0;
-    d->segment_offset = w->segment[w->directory.segments - 1].end_offset;
-    pack_columns_reset(&d->columns, w->next, w->digest);
+    assert(d->records == 0 && d->payload_bytes == 0);
+    d->frames = 0;
+    d->extent = (struct pack_extent){ 0 };
     w->open = d;
     return 0;
 }
 
-/* It makes the last frame itself, so a small segment wakes no thread. */
+/* It makes the last piece itself, so a small segment wakes no thread. */
 static int end_segment(struct pack_writer *w)
 {
     struct draft *last = w->open;
@@ -228,8 +313,10 @@ static int end_segment(struct pack_writer *w)
         return w->failed;
     w->takes_records = false;
     w->open = NULL;
-    if (last != NULL)
-        make_frame(w, pool_slot(&w->queue));
+    if (last != NULL && last->records > 0 && w->uses_stripes && !is_tiny(w, last))
+        move_to_stripe(w, last);
+    if (last != NULL && w->failed == 0)
+        make_piece(w, pool_slot(&w->queue));
     if (write_drafts(w, 0) == 0 && last != NULL)
         write_draft(w, last);
     return fail(w, w->segment[w->directory.segments - 1].frames > 0 ? 0 : -ENODATA);
@@ -259,7 +346,7 @@ int pack_writer_open(struct pack_writer **ret, const struct byte_sink *to,
     w->to = *to;
     w->error = error;
     memcpy(w->directory.hash_key, hash_key, HASH_KEY_BYTES);
-    pool_queue_init(&w->queue, POOL_SLOTS_MAX, make_frame, w);
+    pack_queue_init(&w->queue, false, make_piece, w);
     w->zstd = ZSTD_createCCtx();
     e = fail(w, w->zstd != NULL ? 0 : -ENOMEM);
     if (e == 0 && ring != NULL)
@@ -277,6 +364,7 @@ void pack_writer_close(struct pack_writer *w)
         return;
     pool_cancel(&w->queue);
     for (unsigned i = 0; i < w->queue.slots && w->draft[i] != NULL; i++) {
+        stripe_writer_close(w->draft[i]->stripe);
         ZSTD_freeCCtx(w->draft[i]->zstd);
         free(w->draft[i]->piece.data);
         free(w->draft[i]);
@@ -289,6 +377,14 @@ void pack_writer_close(struct pack_writer *w)
     free(w->frame);
     free(w->section);
     free(w);
+}
+
+void pack_writer_use_stripes(struct pack_writer *w, uint32_t events_min)
+{
+    assert(w->directory.segments == 0);
+    w->uses_stripes = true;
+    w->stripe_events_min = events_min;
+    pack_queue_init(&w->queue, true, make_piece, w);
 }
 
 int pack_writer_segment(struct pack_writer *w, const struct segment_header *h)
@@ -315,6 +411,10 @@ int pack_writer_record(struct pack_writer *w, const struct log_record *r, const 
     if (w->open == NULL && open_draft(w) < 0)
         return w->failed;
     d = w->open;
+    if (d->records == 0) {
+        d->segment_offset = w->segment[w->directory.segments - 1].end_offset;
+        pack_columns_reset(&d->columns, w->next, w->digest);
+    }
     assert(d->payload_bytes < PACK_FRAME_PAYLOAD_BYTES && d->records < PACK_FRAME_RECORDS_MAX);
     d->record[d->records++] = *r;
     if (r->payload_bytes > 0)
@@ -326,6 +426,8 @@ int pack_writer_record(struct pack_writer *w, const struct log_record *r, const 
     memcpy(d->columns.range.after, w->digest, SHA256_BYTES);
     if (d->payload_bytes < PACK_FRAME_PAYLOAD_BYTES && d->records < PACK_FRAME_RECORDS_MAX)
         return 0;
+    if (w->uses_stripes && (move_to_stripe(w, d) < 0 || !stripe_writer_is_full(d->stripe)))
+        return w->failed;
     w->open = NULL;
     pool_give(&w->queue);
     return write_drafts(w, w->queue.slots - 1);
@@ -360,9 +462,12 @@ int pack_writer_copy(struct pack_writer *w, const struct pack *p, const struct b
         w->failed =
             pack_error(w->error, -EILSEQ, "the pack %s belongs to another cluster", from->name);
     add_segment(w, *s);
-    for (const struct pack_frame *f = &p->frame[s->frame]; f < &p->frame[s->frame + s->frames]; f++)
+    for (const struct pack_frame *f = &p->frame[s->frame], *end = f + s->frames, *next; f < end;
+         f = next) {
+        next = pack_next_piece(p, f);
         if (copy_piece(w, p, from, &f->extent) == 0)
-            add_frame(w, &w->piece, *f, f->extent.plain_bytes);
+            add_frames(w, &w->piece, f->extent, f, (size_t)(next - f));
+    }
     for (const struct pack_section *x = p->section; x < p->section + p->sections; x++)
         if (x->first == s->range.first && copy_piece(w, p, from, &x->extent) == 0)
             add_section(w, *x, x->extent.plain_bytes);
@@ -409,7 +514,7 @@ int pack_writer_outline(struct pack_writer *w, const struct pack *p, const struc
         }
         clip(&empty.range, part, &excess);
         if (compress(w, "", 0) == 0)
-            add_frame(w, &w->piece, empty, 0);
+            add_frames(w, &w->piece, (struct pack_extent){ 0 }, &empty, 1);
     }
     for (const struct pack_section *x = p->section; x < p->section + p->sections; x++) {
         const struct pack_segment *s = pack_segment_of(p, x->first);
@@ -448,7 +553,8 @@ static int write_directory(struct pack_writer *w)
         memcpy(at, w->section, sections);
     compress(w, plain, bytes);
     free(plain);
-    return write_piece(w, &w->piece, bytes, &w->trailer.directory);
+    w->trailer.directory.plain_bytes = (uint32_t)bytes;
+    return write_piece(w, &w->piece, &w->trailer.directory);
 }
 
 int pack_writer_finish(struct pack_writer *w, struct pack_range *ret)
@@ -458,7 +564,7 @@ int pack_writer_finish(struct pack_writer *w, struct pack_range *ret)
     assert(t->magic == 0);
     if (end_segment(w) < 0 || write_sections(w) < 0 || write_directory(w) < 0)
         return w->failed;
-    t->version = PACK_VERSION;
+    t->version = w->has_stripes ? PACK_VERSION_STRIPES : PACK_VERSION;
     t->crc = crc32c(0, t, offsetof(struct pack_trailer, crc));
     t->magic = PACK_MAGIC;
     if (fail(w, w->to.write(w->to.arg, t, sizeof *t, w->bytes)) < 0)

@@ -8,7 +8,8 @@
  * Without encryption, the same calls give the same bytes.
  *
  * Thread:  one, which may block.
- * Memory:  up to 6 MiB for each slot of the pool, the directory, and the compressed sections, which
+ * Memory:  up to 6 MiB for each slot of the pool, or a stripe's writer for each of up to 8 threads;
+ *          the directory, and the compressed sections, which
  *          follow the last frame.
  * Errors:  -EILSEQ (the input does not continue the chain), -EFBIG (the directory is full), those
  *          of pack.h, or the sink's. The first one is final: each later call returns it again.
@@ -28,6 +29,12 @@ int pack_writer_open(struct pack_writer **ret, const struct byte_sink *to,
                      char error[PACK_ERROR_BYTES]);
 void pack_writer_close(struct pack_writer *w); /* safe on NULL */
 
+/* Makes the writer put records into stripes, which release 0.8 cannot read. A segment of one frame
+ * with fewer than events_min events still gets a piece of its own. Call it before the first
+ * segment. */
+void pack_writer_use_stripes(struct pack_writer *w, uint32_t events_min);
+#define PACK_STRIPE_EVENTS_MIN 256u /* below this, a frame's own piece is smaller */
+
 /* Begins a segment, which needs at least one record. */
 int pack_writer_segment(struct pack_writer *w, const struct segment_header *h);
 /* Adds the segment's next record. The payload is aligned to 8. */
@@ -39,7 +46,7 @@ int pack_writer_section(struct pack_writer *w, uint64_t first, const char *name,
                         size_t bytes);
 
 /* Appends a segment of another pack, with its sections, and decompresses nothing. This joins packs,
- * drops their oldest segments, and changes their key. */
+ * drops their oldest segments, and changes their key. Each frame keeps its kind. */
 int pack_writer_copy(struct pack_writer *w, const struct pack *p, const struct byte_source *from,
                      const struct pack_segment *s);
 

@@ -97,6 +97,28 @@ int sealed_section(int dir, const struct sealed_segment *s, const char *name, vo
 /* Its range, from the pack's directory. -ENODATA: it is not packed. */
 int sealed_range(int dir, const struct sealed_segment *s, struct pack_range *ret);
 
+/* One stripe of an open pack, for stripe_open() and stripe_load(). It borrows the pack, must not
+ * move, and needs no closing. Tasks of the pool may read the source, unless the pack is cold. From
+ * the bucket, a read downloads only its own range. */
+struct sealed_stripe {
+    struct byte_source source; /* offset 0 is the stripe's first byte; it decrypts */
+    const struct pack_stripe *stripe;
+    struct packed *packed;
+    bool is_retried;
+};
+
+/* -EREMOTEIO: the loss of these records was accepted, so no cached copy may be used either. */
+int sealed_stripe_init(struct sealed_stripe *s, const struct sealed_pack *p,
+                       const struct pack_stripe *g);
+/* Begins to download these ranges of a cold stripe in parallel, and does not wait. It sorts them,
+ * and joins those that lie close together. The download cache may be as small as 16 MiB, so a
+ * reader should announce at most a few MiB more than it has read. */
+void sealed_stripe_announce(const struct sealed_stripe *s, struct pack_span *range, size_t n);
+/* The pack's owner calls this with any error of reading the stripe, also with a failed CRC. Returns
+ * 0 if the bytes may have been garbled in one download, and the caller should read them again.
+ * Otherwise it returns the error to pass on, as sealed_pack_take() does, with tiers_error(). */
+int sealed_stripe_failed(struct sealed_stripe *s, int e);
+
 /* The chain's digest at the segment's last record, from the header of the next segment, or from the
  * directory of its pack. */
 int sealed_digest(int dir, const struct sealed_segment *s, uint8_t ret[SHA256_BYTES]);

@@ -37,6 +37,8 @@ static int write_pack(struct pack_job *j, struct disk *from, struct pack_output 
 
     if (e < 0)
         return e;
+    if (j->uses_stripes)
+        pack_writer_use_stripes(w, PACK_STRIPE_EVENTS_MIN);
     e = pack_segments_as(w, from, &j->request, &last);
     if (e == 0)
         e = last == j->request.last ? finish_pack(j, w, o) : -ENOENT;
@@ -44,6 +46,7 @@ static int write_pack(struct pack_job *j, struct disk *from, struct pack_output 
     return e;
 }
 
+/* K2: restores every record from the durable file, and follows the chain. */
 static int read_back(struct pack_job *j, struct disk *d, const char *temporary)
 {
     struct packed *p;
@@ -55,7 +58,12 @@ static int read_back(struct pack_job *j, struct disk *d, const char *temporary)
     e = packed_open(&p, d, d->tiers->cache, &j->name, temporary);
     if (e < 0)
         return e;
-    e = packed_verify(p, true, j->request.pace, j->request.arg);
+#ifdef PLANT_STRIPES_UNRESTORED
+    if (p->pack->stripes > 0)
+        e = pack_check_sums(p->pack, &p->source, packed_error());
+    else
+#endif
+        e = packed_verify(p, true, j->request.pace, j->request.arg);
     if (e == 0 && memcmp(p->pack->range.after, j->range.after, SHA256_BYTES) != 0)
         e = -EILSEQ;
     packed_close(p);

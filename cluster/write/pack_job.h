@@ -26,6 +26,7 @@ struct pack_policy {
     uint64_t padded_after_ns, after_ns; /* since it was sealed: if it is small or padded; else */
     bool disk_fills;                    /* the oldest segment is packed whatever its age */
     bool alone;                         /* one segment, and no pack is joined */
+    bool uses_stripes;                  /* the upgrade that brought them is finished */
     bool only_mends;                    /* no segment is due for its age */
     uint64_t rewrite;                   /* the segment or pack with this record is due; 0: none */
     uint64_t dense_before; /* plain segments before it are known not to be padded; is updated */
@@ -34,6 +35,7 @@ struct pack_policy {
 
 struct pack_job {
     struct pack_request request;
+    bool uses_stripes; /* for the segments that are not packed yet */
     struct pack_name name;
     uint64_t bytes; /* of the new file */
     struct pack_range range;

@@ -229,7 +229,8 @@ static void make_job(struct pack_job *ret, const struct look *l, const struct sp
 
     assert(s->from < s->to && s->to < l->list.n);
     *ret =
-        (struct pack_job){ .request = { .first = at[s->from].first, .last = at[s->to].first - 1 } };
+        (struct pack_job){ .request = { .first = at[s->from].first, .last = at[s->to].first - 1 },
+                           .uses_stripes = l->policy->uses_stripes };
     for (size_t i = s->from; i < s->to; i++) {
         char name[SEGMENT_NAME_BYTES];
 

@@ -38,7 +38,7 @@ static void make_log(struct chain *c, const struct ticks *t, const struct pace *
     struct sample_random luck = { 2 };
     uint64_t now_ns = SAMPLE_TIME_NS;
 
-    *c = (struct chain){ .term = 1 << 20 };
+    *c = (struct chain){ .term = 1 << 20, .uses_stripes = true };
     for (size_t i = 0; i < t->n; i++) {
         size_t bytes;
         const uint8_t *event = ticks_at(t, i, &bytes);

@@ -4,7 +4,8 @@
  *
  * Byte 0 says where the rest is laid over a sound pack: over the file, over an encrypted file, or
  * over the decompressed directory or frame, which are then compressed and get right checksums. The
- * rest is patches: two bytes offset, one byte length, the bytes.
+ * rest is patches: two bytes offset, one byte length, the bytes. From 128 on, the pack has version
+ * 2: its first frame keeps its own piece, and a stripe has its second one.
  *
  * Further values of byte 0 are for the log's files. The patches lie over the trailer of a stub,
  * with or without a right checksum, or the rest is a file's name, or a locator.
@@ -12,6 +13,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <zstd.h>
 
 #include "cluster/disk/packed.h"
@@ -41,18 +43,18 @@ enum {
 
 static char error[PACK_ERROR_BYTES];
 static struct keyring *ring;
-static struct buffer sound[2];
-static struct pack *model;
+static struct buffer sounds[2][2], *sound; /* by version and by encryption; those of this input */
+static struct pack *models[2], *model;
 static uint8_t file[1 << 16], frame[1 << 14], directory[1 << 12];
 
-static void make_sound(void)
+static void make_sound(bool has_stripe)
 {
     static uint8_t event[SAMPLE_BYTES_MAX];
     struct chain c = { .term = 1 << 20, .time_ns = SAMPLE_TIME_NS };
     struct byte_source from;
-    int e = keyring_open(&ring, NULL, "printf 'fuzz %064d' 1", error);
+    int e = ring != NULL ? 0 : keyring_open(&ring, NULL, "printf 'fuzz %064d' 1", error);
 
-    for (unsigned i = 0; i < 9; i++) {
+    for (unsigned i = 0; i < (has_stripe ? 19 : 9); i++) {
         const struct sample s = { .type = 1 + i % 2, .n = i };
 
         chain_add_event(&c, event, sample_event(event, sizeof event, &s), c.time_ns++);
@@ -67,14 +69,17 @@ static void make_sound(void)
 
         e = pack_writer_open(&w, &to, PACK_RIG_KEY, i == OVER_ENCRYPTED ? ring : NULL, error);
         assert(e == 0);
+        if (has_stripe)
+            pack_writer_use_stripes(w, 8);
         chain_write(&c, 1, c.n, w);
         pack_writer_section(w, 1, "note", "text", 4);
         e = pack_writer_finish(w, NULL);
         pack_writer_close(w);
     }
     from = byte_source_memory(sound[0].data, sound[0].bytes, "sound");
-    e = e < 0 ? e : pack_open(&model, &from, NULL, error);
-    assert(e == 0 && model->frames == 2 && model->sections == 1);
+    e = e < 0 ? e : pack_open(&models[has_stripe], &from, NULL, error);
+    model = models[has_stripe];
+    assert(e == 0 && model->frames == 2 && model->stripes == has_stripe && model->sections == 1);
     chain_fini(&c);
 }
 
@@ -117,8 +122,12 @@ static size_t forge(unsigned over, const uint8_t *data, size_t size)
     memcpy(&t, sound[0].data + sound[0].bytes - sizeof t, sizeof t);
     at = ZSTD_decompress(frame, sizeof frame, sound[0].data, f[0].extent.bytes);
     assert(at == f[0].extent.plain_bytes);
-    patch(frame, at, data, over == OVER_FRAME ? size : 0);
+    patch(frame, at, data, over == OVER_FRAME && model->stripes == 0 ? size : 0);
     at = copy_piece(copy_piece(put_piece(0, frame, &f[0].extent), &f[1].extent), &s.extent);
+    if (over == OVER_FRAME && model->stripes > 0) {
+        patch(file + f[1].extent.offset, f[1].extent.bytes, data, size);
+        f[1].extent.crc = crc32c(0, file + f[1].extent.offset, f[1].extent.bytes);
+    }
     memcpy(directory, old, t.directory.plain_bytes);
     memcpy(directory + ((const uint8_t *)model->frame - old), f, sizeof f);
     memcpy(directory + ((const uint8_t *)model->section - old), &s, sizeof s);
@@ -151,8 +160,18 @@ static void use(const struct pack *p, const struct byte_source *from)
     assert(e == 0 || e == -EILSEQ);
     e = unpacker_open(&u);
     assert(e == 0);
-    e = pack_skim_frame(p, from, p->frame, u, &records, error);
-    assert(e == 0 || e == -EILSEQ);
+    for (const struct pack_frame *f = p->frame; f < p->frame + p->frames; f++) {
+        e = pack_skim_frame(p, from, f, u, &records, error);
+        assert(e == 0 || e == -EILSEQ);
+    }
+    for (const struct pack_stripe *g = p->stripe; p->stripes > 0 && g < p->stripe + p->stripes;
+         g++) {
+        const uint32_t bytes = MIN(g->extent.directory_bytes, sizeof frame);
+
+        assert(pack_stripe_of(p, g->range.last) == g);
+        e = pack_stripe_read(p, from, g, frame, bytes, g->extent.bytes - bytes);
+        assert(e == 0 || e == -EILSEQ);
+    }
     unpacker_close(u);
     pack_writer_close(w);
     free(b.data);
@@ -221,7 +240,8 @@ static void read_text(bool is_name, const uint8_t *data, size_t size)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    unsigned over = size > 0 ? data[0] % OVER_N : 0;
+    const unsigned over = size > 0 ? data[0] % 128 % OVER_N : 0;
+    const bool has_stripe = size > 0 && data[0] >= 128;
     struct byte_source from;
     struct pack *p = NULL;
     size_t bytes;
@@ -229,8 +249,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     if (size == 0)
         return 0;
+    sound = sounds[has_stripe];
+    model = models[has_stripe];
     if (model == NULL)
-        make_sound();
+        make_sound(has_stripe);
     if (over >= AS_NAME)
         read_text(over == AS_NAME, data + 1, size - 1);
     else if (over >= OVER_STUB)

@@ -104,6 +104,8 @@ struct buffer chain_pack(const struct chain *c, uint64_t first, uint64_t last, s
     int e = pack_writer_open(&w, &to, PACK_RIG_KEY, ring, error);
 
     assert(e == 0);
+    if (c->uses_stripes)
+        pack_writer_use_stripes(w, 0);
     chain_write(c, first, last, w);
     e = pack_writer_finish(w, NULL);
     assert(e == 0 && pack_writer_bytes(w) == b.bytes);

@@ -17,6 +17,7 @@ struct chain {
     uint64_t term, time_ns; /* of the next record */
     uint64_t offset;        /* in the segment, after its header */
     struct block *block;    /* the open one */
+    bool uses_stripes;      /* for chain_pack(), also in tiny segments */
 };
 
 void chain_fini(struct chain *c);

@@ -16,6 +16,7 @@
 #include "cluster/node/pack_loan.h"
 #include "cluster/node/packer.h"
 #include "tests/lib/test_disk.h"
+#include "tests/sim/stripes.h"
 
 #define TIGHT_BYTES (2900 << 10) /* less than three segments */
 
@@ -72,6 +73,7 @@ void packs_step(struct sim_node *n)
     n->pack_ns = sim.now_ns + between(NS_PER_MS, is_down ? 10 * NS_PER_MS : 200 * NS_PER_MS);
     if (n->full_ns == 0)
         test_disk_set_free(n->disk, is_down ? TIGHT_BYTES : INT64_MAX);
+    stripes_step(n);
     pack_loan_turn(c);
     if (c->packer != NULL || !packer_is_wanted(c))
         return;
@@ -85,9 +87,16 @@ WRAP(pack_job_write);
 int __wrap_pack_job_write(struct pack_job *j, struct disk *from, struct disk *to,
                           const uint8_t hash_key[HASH_KEY_BYTES])
 {
-    if (from == to && !fiber_pause(between(NS_PER_MS, chance(20) ? NS_PER_S : 50 * NS_PER_MS)))
+    int e;
+
+    if (from != to)
+        return __real_pack_job_write(j, from, to, hash_key);
+    if (!fiber_pause(between(NS_PER_MS, chance(20) ? NS_PER_S : 50 * NS_PER_MS)))
         return -ECANCELED;
-    return __real_pack_job_write(j, from, to, hash_key);
+    stripes_note_writing(j);
+    e = __real_pack_job_write(j, from, to, hash_key);
+    stripes_note_writing(NULL);
+    return e;
 }
 
 /* Other nodes would repair the loss, so no other check would see it. */
@@ -99,6 +108,7 @@ static int check_commit(struct sim_node *n, const struct pack_job *j, int e)
           j->request.last, n->c->repairing ? " under repair" : "", strerror(-e));
     has_committed = true;
     sim.packed += e == 0;
+    stripes_check_commit(n, j);
     if (e == 0 || e == -ESTALE || test_disk_is_off(n->disk) ||
         segment_list_read(&list, n->disk) < 0)
         return e;

@@ -8,8 +8,7 @@
  * app.c      the store on them, and its checks
  * client.c   sends events, also again, and checks the answers
  * positions.c named subscriptions, and checks of their positions
- * readers.c  programs that subscribe at any node
- * reader_checks.c checks of what they get and are told
+ * readers.c  programs that subscribe at any node; reader_checks.c checks what they get and are told
  * rules.c    operators change rules, and leaders record their progress
  * rule_checks.c checks of the rules' places and dead letters
  * trades.h   files, streams and HTTP bodies bring the same trades under different ids
@@ -19,7 +18,7 @@
  * sick.c     one fault lasts, and the cluster has to stay in service meanwhile
  * retention.c moves the log's beginning, and knows what is forgotten
  * retainer.c the daemon's job that does so by age or size
- * packs.c    the nodes pack their segments
+ * packs.c    the nodes pack their segments; stripes.c has the faults and checks of stripes
  * archive.c  their archivers upload them and free them; checks of the bucket
  * bucket.c   the store, and its faults
  * twin.c     a copy of all disks that writes to the same bucket
@@ -27,8 +26,7 @@
  * accept.c   the operator accepts such a loss
  * trails.c   the nodes' audit trails, and checks of them
  * proofs.c   their Merkle trees and signers; checks of checkpoints and proofs
- * tables.c   their writers of the Iceberg table; checks of its rows
- * parquet.c  reads columns of its data files
+ * tables.c   their writers of the Iceberg table; checks of its rows, which parquet.c reads
  * calls.c    passes a job's request to another node
  * cheap.c    a faster hash in the place of SHA-256
  * fibers.c   runs the nodes' jobs as coroutines
@@ -113,6 +111,8 @@
     X(OWNER_LOST, "cluster.json is lost")                                                          \
     X(RECENT_PACK, "a recent pack is uploaded")                                                    \
     X(PACK_MARKED_BAD, "a pack is marked as damaged")                                              \
+    X(STRIPE_ALTERED, "a stripe's writer alters a record")                                         \
+    X(STRIPES_AFTER_FINISH, "stripes follow the finish of an upgrade")                             \
     X(PACK_REPLACED, "an archived pack is uploaded again")                                         \
     X(SIZES_DIFFER, "entries are freed among segments of different sizes")                         \
     X(PROOF, "a proof with one region's signature")                                                \

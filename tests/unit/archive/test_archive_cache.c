@@ -16,6 +16,7 @@
 #include "base/text_fault.h"
 
 #define OBJECT_BYTES (40u * CACHE_PIECE_BYTES + 5)
+#define GATHERED     12u /* downloads of "gathers" end only when so many run at once */
 #define FRAME_BYTES  300000u
 
 static struct cache *cache;
@@ -32,9 +33,11 @@ static int fetch(void *arg, struct bucket_call *call, const char *object, void *
     fetches++;
     while (strcmp(object, "hangs") == 0 && !atomic_load(call->stop))
         sched_yield();
+    while (strcmp(object, "gathers") == 0 && fetches < GATHERED)
+        sched_yield();
     *bytes = left < *bytes ? left : *bytes;
     memset(buf, (int)(offset / CACHE_PIECE_BYTES), *bytes);
-    return strcmp(object, "good") == 0 ? 0 : text_fail(call->why, sizeof call->why, -EIO, "away");
+    return object[0] == 'g' ? 0 : text_fail(call->why, sizeof call->why, -EIO, "away");
 }
 
 static int begin(void **state)
@@ -101,6 +104,49 @@ static void test_a_bucket_that_hangs_holds_up_neither_other_reads_nor_a_stop(voi
     assert_int_equal(get("hangs", 0, true), -EREMOTEIO);
 }
 
+static int get_range(const char *object, uint64_t offset, size_t bytes)
+{
+    return cache_read_range(cache, object, frame, bytes, offset, true, why);
+}
+
+static void test_a_range_downloads_only_the_bytes_that_no_piece_has(void **state)
+{
+    assert_int_equal(get_range("good", 5 * CACHE_PIECE_BYTES + 100, 1000), 0);
+    assert_int_equal(frame[999], 5);
+    assert_int_equal(get_range("good", 5 * CACHE_PIECE_BYTES + 600, 1000), 0);
+    assert_int_equal(get_range("good", 5 * CACHE_PIECE_BYTES + 1600, 500), 0);
+    assert_int_equal(cache_bytes(cache), 2000);
+    assert_int_equal(get("good", 0, true), 0);
+    assert_int_equal(get_range("good", FRAME_BYTES, 1000), 0);
+    assert_int_equal(fetches, 4);
+    assert_int_equal(get_range("good", OBJECT_BYTES - 6, 7), -EREMOTEIO);
+    assert_string_equal(why, "the pack is truncated");
+}
+
+static void test_announced_ranges_are_downloaded_in_parallel(void **state)
+{
+    for (uint64_t n = 0; n < GATHERED; n++)
+        cache_announce(cache, "gathers", 1000, n * CACHE_PIECE_BYTES);
+    for (uint64_t n = 0; n < GATHERED; n++) {
+        assert_int_equal(get_range("gathers", n * CACHE_PIECE_BYTES + 10, 900), 0);
+        assert_int_equal(frame[0], n);
+    }
+    assert_int_equal(fetches, GATHERED);
+}
+
+static void test_more_ranges_than_the_cache_holds_are_all_read(void **state)
+{
+    for (size_t bytes = 10; bytes <= 10000; bytes *= 1000) {
+        for (uint64_t n = 0; n < 3000; n++)
+            cache_announce(cache, "good", bytes, n * 12000);
+        for (uint64_t n = 0; n < 3000; n++) {
+            assert_int_equal(get_range("good", n * 12000, bytes), 0);
+            assert_int_equal(frame[0], n * 12000 / CACHE_PIECE_BYTES);
+        }
+        assert_in_range(cache_bytes(cache), 1, CACHE_BYTES_MIN);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -110,6 +156,9 @@ int main(void)
         TEST(test_only_reads_in_order_are_read_ahead),
         TEST(test_nothing_is_read_ahead_after_the_end_of_an_object),
         TEST(test_a_bucket_that_hangs_holds_up_neither_other_reads_nor_a_stop),
+        TEST(test_a_range_downloads_only_the_bytes_that_no_piece_has),
+        TEST(test_announced_ranges_are_downloaded_in_parallel),
+        TEST(test_more_ranges_than_the_cache_holds_are_all_read),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

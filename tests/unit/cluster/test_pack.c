@@ -1,6 +1,6 @@
 /*
  * test_pack.c - packs give every record back as it was, and refuse any other bytes with a sentence.
- * The threads of the pool change none of that.
+ * The threads of the pool change none of that. Most cases run with and without stripes.
  */
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/job/pool.h"
+#include "cluster/disk/pack_cache.h"
 #include "cluster/pack/pack_format.h"
 #include "tests/lib/pack_rig.h"
 #include "tests/lib/sample.h"
@@ -23,6 +24,13 @@
 
 static char error[PACK_ERROR_BYTES];
 static struct sample_random luck = { 1 };
+static bool uses_stripes;
+
+static struct chain new_chain(void)
+{
+    return (
+        struct chain){ .term = 1 << 20, .time_ns = SAMPLE_TIME_NS, .uses_stripes = uses_stripes };
+}
 
 static struct keyring *ring_of(const char *command)
 {
@@ -99,7 +107,7 @@ static void every_record_comes_back_whatever_it_holds(void **state)
 {
     static uint8_t noise[BLOCK_PAYLOAD_MAX];
     struct keyring *rings[] = { NULL, ring_of(KEY_A) };
-    struct chain c = { .term = 1 << 20, .time_ns = SAMPLE_TIME_NS };
+    struct chain c = new_chain();
 
     for (size_t i = 0; i < sizeof noise; i++)
         noise[i] = (uint8_t)sample_random(&luck);
@@ -122,6 +130,7 @@ static void every_record_comes_back_whatever_it_holds(void **state)
 
         assert_true(p->segments == 3 && p->segment[0].frames > 1 && p->segment[2].frames > 2);
         assert_int_equal(p->segment[0].range.events, 12000);
+        assert_true(uses_stripes ? p->stripes >= 3 && p->stripes < p->frames : p->stripes == 0);
         assert_int_equal(p->segment[0].range.event_ns_min, SAMPLE_TIME_NS + 1000);
         assert_int_equal(p->segment[1].end_offset, 2 * LOG_ALIGN);
         assert_true((memmem(b.data, b.bytes, noise + 200000, 32) != NULL) == (rings[i] == NULL));
@@ -140,6 +149,8 @@ static struct buffer with_sections(const struct chain *c, uint64_t first, uint64
     struct pack_writer *w;
 
     assert_int_equal(pack_writer_open(&w, &to, PACK_RIG_KEY, ring, error), 0);
+    if (c->uses_stripes)
+        pack_writer_use_stripes(w, 0);
     chain_write(c, first, first, w);
     assert_int_equal(pack_writer_section(w, first, "note", "old", 3), 0);
     assert_int_equal(pack_writer_section(w, first, PACK_SECTION_STATE, "", 0), 0);
@@ -153,7 +164,7 @@ static struct buffer with_sections(const struct chain *c, uint64_t first, uint64
 /* Each has two blocks and a seal. */
 static struct chain small_segments(unsigned n)
 {
-    struct chain c = { .term = 1 << 20, .time_ns = SAMPLE_TIME_NS };
+    struct chain c = new_chain();
 
     for (unsigned i = 0; i < n; i++) {
         add_events(&c, 4, 2);
@@ -195,6 +206,7 @@ static void packs_are_joined_under_the_newest_key(void **state)
     p = expect_chain(&all, b, &c, 1, 9);
     assert_true(p->sections == 3 && pack_section_of(p, 4, "note") == NULL);
     assert_non_null(pack_section_of(p, 7, PACK_SECTION_STATE));
+    assert_true(pack_stripe_of(p, 4) == NULL && (pack_stripe_of(p, 7) != NULL) == uses_stripes);
     memset(all.data, 0, p->sections_offset); /* sections need no frame */
     from = byte_source_memory(all.data, all.bytes, "P");
     assert_int_equal(
@@ -324,13 +336,13 @@ static void count_record(void *arg, const struct pack_record *r)
 
 static void the_pool_makes_the_same_bytes_and_checks_every_frame(void **state)
 {
-    struct chain c = { .term = 1 << 20, .time_ns = SAMPLE_TIME_NS };
+    struct chain c = new_chain();
     struct buffer alone, b;
     struct byte_source from;
     uint64_t seen = 0;
     struct pack *p;
 
-    add_events(&c, 18000, 500);
+    add_events(&c, uses_stripes ? 70000 : 18000, 500);
     seal(&c);
     add_events(&c, 4000, 500);
     alone = chain_pack(&c, 1, c.n, NULL);
@@ -338,12 +350,13 @@ static void the_pool_makes_the_same_bytes_and_checks_every_frame(void **state)
     b = chain_pack(&c, 1, c.n, NULL);
     assert_true(b.bytes == alone.bytes && memcmp(b.data, alone.data, b.bytes) == 0);
     p = expect_chain(&b, NULL, &c, 1, c.n);
-    assert_true(p->segment[0].frames > 4);
+    assert_true(p->segment[0].frames > 4 && (!uses_stripes || p->stripes > 3));
     from = byte_source_memory(b.data, b.bytes, "P");
     assert_int_equal(
         pack_verify_with(p, &from, &(struct pack_visitor){ count_record, &seen }, error), 0);
     assert_int_equal(seen, c.n);
-    for (const struct pack_frame *f = p->frame; f < p->frame + p->frames; f++) {
+    for (const struct pack_frame *f = p->frame; f < p->frame + p->frames;
+         f += uses_stripes ? 4 : 1) {
         struct buffer forged;
 
         c.at[f->range.last - 1].record.payload_sha256[0] ^= 1;
@@ -377,6 +390,146 @@ static void the_checksums_alone_find_any_rotten_byte(void **state)
     chain_fini(&c);
 }
 
+static uint32_t version_of(const struct buffer *b)
+{
+    struct pack_trailer t;
+
+    memcpy(&t, b->data + b->bytes - sizeof t, sizeof t);
+    return t.version;
+}
+
+static void only_a_pack_with_a_stripe_has_version_2(void **state)
+{
+    struct chain c = small_segments(1);
+
+    add_events(&c, 5, 2);
+    seal(&c);
+    for (uint64_t last = 3; last <= c.n; last += 4) {
+        struct buffer b = { 0 };
+        const struct byte_sink to = byte_sink_memory(&b);
+        struct pack_writer *w;
+        struct pack *p;
+
+        assert_int_equal(pack_writer_open(&w, &to, PACK_RIG_KEY, NULL, error), 0);
+        pack_writer_use_stripes(w, 5);
+        chain_write(&c, 1, last, w);
+        assert_int_equal(pack_writer_finish(w, NULL), 0);
+        p = expect_chain(&b, NULL, &c, 1, last);
+        assert_null(pack_stripe_of(p, 3));
+        assert_int_equal(p->stripes, last > 3);
+        assert_int_equal(version_of(&b), last > 3 ? 2 : 1);
+        pack_close(p);
+        pack_writer_close(w);
+        free(b.data);
+    }
+    chain_fini(&c);
+}
+
+struct counted {
+    struct buffer pack;
+    uint64_t reads, bytes;
+};
+
+static int read_counted(void *arg, void *buf, size_t bytes, uint64_t offset)
+{
+    struct counted *c = arg;
+
+    c->reads++;
+    c->bytes += bytes;
+    memcpy(buf, c->pack.data + offset, bytes);
+    return 0;
+}
+
+static void any_range_of_an_encrypted_stripe_is_read_alone(void **state)
+{
+    struct keyring *ring = ring_of(KEY_A);
+    struct chain c = small_segments(1);
+    struct counted secret = { 0 };
+    struct pack *p, *open;
+    struct buffer plain;
+    uint8_t got[3 * PACK_PAGE_BYTES];
+
+    add_events(&c, 9000, 500);
+    plain = chain_pack(&c, 1, c.n, NULL);
+    secret.pack = chain_pack(&c, 1, c.n, ring);
+    open = expect_chain(&plain, NULL, &c, 1, c.n);
+    p = expect_chain(&secret.pack, ring, &c, 1, c.n);
+    const struct byte_source from = { read_counted, &secret, secret.pack.bytes, "P" };
+    const struct pack_stripe *g = pack_stripe_of(p, c.n);
+    const uint8_t *want = plain.data + pack_stripe_of(open, c.n)->stored.offset;
+
+    assert_true(g == &p->stripe[1] && g->range.first == 4 && g->range.events == 9000);
+    for (unsigned i = 0; i < 1000; i++) {
+        const uint32_t bytes = (uint32_t)sample_below(&luck, sizeof got);
+        const uint32_t last = g->extent.bytes - bytes;
+        const uint32_t at = i % 50 == 0 ? last : (uint32_t)sample_below(&luck, last);
+
+        secret.bytes = 0;
+        assert_int_equal(pack_stripe_read(p, &from, g, got, bytes, at), 0);
+        assert_true(memcmp(got, want + at, bytes) == 0);
+        assert_in_range(secret.bytes, bytes, bytes + 3 * PACK_PAGE_STORED);
+    }
+    assert_int_equal(pack_stripe_read(p, &from, g, got, 2, g->extent.bytes - 1), -EILSEQ);
+    /* A page is valid only at its own place. */
+    memcpy(secret.pack.data + g->stored.offset,
+           secret.pack.data + g->stored.offset + PACK_PAGE_STORED, PACK_PAGE_STORED);
+    assert_int_equal(pack_stripe_read(p, &from, g, got, 1, PACK_PAGE_BYTES - 1), -EILSEQ);
+    assert_int_equal(pack_stripe_read(p, &from, g, got, 1, PACK_PAGE_BYTES), 0);
+    pack_close(p), pack_close(open);
+    free(plain.data), free(secret.pack.data);
+    keyring_close(ring);
+    chain_fini(&c);
+}
+
+/* Returns whether the cache had the frame. */
+static bool read_cached(struct pack_cache *cache, const struct pack *p,
+                        const struct byte_source *from, uint32_t frame)
+{
+    struct cached_frame *f = pack_cache_take_frame(cache, 1, p, &p->frame[frame]);
+    const bool had = f->record != NULL;
+
+    if (!had)
+        assert_int_equal(pack_read_frame(p, from, &p->frame[frame], f->unpacker, &f->record, error),
+                         0);
+    assert_int_equal(f->record[0].record.index, p->frame[frame].range.first);
+    pack_cache_give_frame(cache, f);
+    return had;
+}
+
+static void a_cache_loads_a_stripe_once_and_keeps_within_its_limit(void **state)
+{
+    struct chain c = new_chain();
+    struct counted counted = { 0 };
+    struct pack *p;
+
+    for (unsigned i = 0; i < 2; i++) {
+        add_events(&c, 15000, 500);
+        seal(&c);
+    }
+    counted.pack = chain_pack(&c, 1, c.n, NULL);
+    p = expect_chain(&counted.pack, NULL, &c, 1, c.n);
+    const struct byte_source from = { read_counted, &counted, counted.pack.bytes, "P" };
+
+    assert_true(p->stripes == 2 && p->stripe[0].frames >= 3 && p->stripe[1].frames >= 3);
+    for (size_t room = 0; room <= 1; room++) {
+        struct pack_cache cache = { .lock = PTHREAD_MUTEX_INITIALIZER,
+                                    .frames_max = 4,
+                                    .stripe_bytes_max = room * (64u << 20) };
+
+        counted.reads = 0;
+        for (uint32_t i = 0; i < 3; i++) {
+            assert_false(read_cached(&cache, p, &from, i));
+            assert_false(read_cached(&cache, p, &from, p->stripe[1].frame + i));
+        }
+        assert_true(read_cached(&cache, p, &from, 1));
+        assert_int_equal(counted.reads, room > 0 ? 2 : 6);
+        pack_cache_clear(&cache, true);
+    }
+    pack_close(p);
+    free(counted.pack.data);
+    chain_fini(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -389,6 +542,14 @@ int main(void)
         cmocka_unit_test(the_pool_makes_the_same_bytes_and_checks_every_frame),
         cmocka_unit_test(the_checksums_alone_find_any_rotten_byte),
     };
+    const struct CMUnitTest of_stripes[] = {
+        cmocka_unit_test(only_a_pack_with_a_stripe_has_version_2),
+        cmocka_unit_test(any_range_of_an_encrypted_stripe_is_read_alone),
+        cmocka_unit_test(a_cache_loads_a_stripe_once_and_keeps_within_its_limit),
+    };
+    const int failed = cmocka_run_group_tests(tests, NULL, NULL);
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    uses_stripes = true;
+    return failed + cmocka_run_group_tests(tests, NULL, NULL) +
+           cmocka_run_group_tests(of_stripes, NULL, NULL);
 }

@@ -135,6 +135,21 @@ static int on_read(void *arg, const char *locator, void *buf, size_t bytes, uint
     return cache_read(a->cache, locator, buf, bytes, offset, wait, error);
 }
 
+static int on_read_range(void *arg, const char *locator, void *buf, size_t bytes, uint64_t offset,
+                         bool wait, char error[TIERS_ERROR_BYTES])
+{
+    const struct archive_access *a = arg;
+
+    return cache_read_range(a->cache, locator, buf, bytes, offset, wait, error);
+}
+
+static void on_announce(void *arg, const char *locator, size_t bytes, uint64_t offset)
+{
+    const struct archive_access *a = arg;
+
+    cache_announce(a->cache, locator, bytes, offset);
+}
+
 static void on_refused(void *arg, const char *locator, uint64_t offset)
 {
     struct archive_access *a = arg;
@@ -169,6 +184,8 @@ int archive_access_open(struct archive_access **ret, const struct config *config
     unpacked_set_limit(config->log.unpacked_bytes_max);
     tiers_set_access(&(struct tiers_access){ .ring = a->ring,
                                              .read = on_read,
+                                             .read_range = on_read_range,
+                                             .announce = on_announce,
                                              .refused = on_refused,
                                              .describe = store_describe,
                                              .arg = a });

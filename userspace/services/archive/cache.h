@@ -1,6 +1,9 @@
 /*
  * cache.h - keeps pieces of the bucket's packs in memory, and reads ahead.
  *
+ * A reader in the order of the log gets whole pieces of 1 MiB. A query that needs only some columns
+ * gets pieces that have exactly its ranges. Each reader uses any piece that is there.
+ *
  * Only the cache's own threads wait for the bucket, so a reader's wait has a limit, and a stop ends
  * it. The threads start with the first read.
  *
@@ -31,6 +34,11 @@ void cache_close(struct cache *c); /* safe on NULL */
  * -ENOMEDIUM: the object is frozen, missing or truncated. */
 int cache_read(struct cache *c, const char *object, void *buf, size_t bytes, uint64_t offset,
                bool wait, char why[BUCKET_WHY_BYTES]);
+/* The same, but it downloads only the bytes that it reads, and none ahead. */
+int cache_read_range(struct cache *c, const char *object, void *buf, size_t bytes, uint64_t offset,
+                     bool wait, char why[BUCKET_WHY_BYTES]);
+/* Begins to download a range that cache_read_range() will be asked for. */
+void cache_announce(struct cache *c, const char *object, size_t bytes, uint64_t offset);
 /* NULL: forgets all failures. */
 void cache_forget(struct cache *c, const char *object);
 uint64_t cache_bytes(struct cache *c);

@@ -15,6 +15,7 @@
 #include "cluster/read/sealed.h"
 #include "cluster/disk/tiers.h"
 #include "cluster/snapshot/checkpoint.h"
+#include "cluster/wire/peer_frame.h"
 
 struct upload {
     struct archiver *a;
@@ -231,6 +232,15 @@ static int join_sources(struct upload *u, struct pack_writer *w, uint64_t last,
     return e < 0 ? -EIO : 0;
 }
 
+/* K4 */
+static bool uses_stripes(const struct archiver *a)
+{
+#ifdef PLANT_STRIPES_UPLOADED_EARLY
+    return true;
+#endif
+    return cluster_writes(a->cluster, PEER_VERSION_DEFAULTS);
+}
+
 /* A replacement may lack the state: a restore to a later point does not need it. */
 static int pack_make(struct upload *u, const struct archive_action *action,
                      char error[PACK_ERROR_BYTES])
@@ -243,6 +253,8 @@ static int pack_make(struct upload *u, const struct archive_action *action,
     int e = state == -ENODATA || action->heals ? 0 : state;
 
     e = e ?: pack_writer_open(&w, &sink, cluster_hash_key(a->cluster), a->access->ring, error);
+    if (e == 0 && uses_stripes(a))
+        pack_writer_use_stripes(w, PACK_STRIPE_EVENTS_MIN);
     /* A replacement should not end a little before the damaged pack does. */
     if (e == 0)
         e = u->joins ? join_sources(u, w, action->last, error)

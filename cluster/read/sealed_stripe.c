@@ -1,0 +1,40 @@
+/*
+ * sealed_stripe.c - a stripe of a local or archived pack as a source of bytes; see sealed.h.
+ */
+#include <errno.h>
+
+#include "cluster/disk/packed.h"
+#include "cluster/read/sealed.h"
+
+static int read_stripe(void *arg, void *buf, size_t bytes, uint64_t offset)
+{
+    const struct sealed_stripe *s = arg;
+
+    return packed_read_stripe(s->packed, s->stripe, buf, bytes, offset);
+}
+
+int sealed_stripe_init(struct sealed_stripe *s, const struct sealed_pack *p,
+                       const struct pack_stripe *g)
+{
+    assert(p->disk != NULL && g >= p->pack->stripe && g < p->pack->stripe + p->pack->stripes);
+    *s = (struct sealed_stripe){ .source = { read_stripe, s, g->extent.bytes, p->source.name },
+                                 .stripe = g,
+                                 .packed = p->packed };
+    return packed_check_hole(p->packed, g->range.first);
+}
+
+void sealed_stripe_announce(const struct sealed_stripe *s, struct pack_span *range, size_t n)
+{
+    packed_announce(s->packed, s->stripe, range, n);
+}
+
+int sealed_stripe_failed(struct sealed_stripe *s, int e)
+{
+    const int result = packed_stripe_failed(s->packed, s->stripe, e);
+    const bool is_garbled = e == -EILSEQ && result == -EREMOTEIO;
+
+    if (!is_garbled || !s->packed->waits || s->is_retried)
+        return result;
+    s->is_retried = true;
+    return 0;
+}
