@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/output/buffer.h"
 #include "cli/common/await.h"
 #include "serve/admin/admin_connection.h"
 #include "tests/lib/admin_fixture.h"
@@ -88,6 +89,63 @@ static void a_long_answer_has_each_event_once(void **state)
     assert_int_equal(x->response.which, ADMIN_BODY_QUERY_COUNT);
     next(x);
     assert_int_equal(end_of(x).events, BLOCKS * EVENTS);
+}
+
+/* Reads a file to the end of the answer. */
+static void take_file(struct fixture *x, struct buffer *file)
+{
+    for (next(x); !x->response.done; next(x)) {
+        if (x->response.which == ADMIN_BODY_QUERY_PROGRESS)
+            continue;
+        assert_int_equal(x->response.which, ADMIN_BODY_QUERY_OUTPUT);
+        buffer_put(file, x->response.body, x->response.body_bytes);
+    }
+}
+
+/* The second reader begins only when the second slice has begun. */
+static void a_file_is_the_same_for_an_early_and_a_late_reader(void **state)
+{
+    struct fixture *x = *state;
+    const struct admin_request r = { .which = ADMIN_QUERY,
+                                     .query = { .has_output = true, .progress_ms = 1 } };
+    struct buffer fast = { 0 }, slow = { 0 };
+    unsigned lines = 0;
+
+    serve(x, true);
+    fill(x);
+    ask(x, &r);
+    take_file(x, &fast);
+    assert_int_equal(end_of(x).events, BLOCKS * EVENTS);
+    for (size_t i = 0; i < fast.bytes; i++)
+        lines += fast.at[i] == '\n';
+    assert_int_equal(lines, BLOCKS * EVENTS);
+    atomic_store(&x->fake.query_slices, 0);
+    ask(x, &r);
+    until(&x->fake.query_slices, 2);
+    take_file(x, &slow);
+    assert_int_equal(slow.bytes, fast.bytes);
+    assert_memory_equal(slow.at, fast.at, fast.bytes);
+    buffer_fini(&fast);
+    buffer_fini(&slow);
+}
+
+static void a_refused_query_gets_no_part_of_a_file(void **state)
+{
+    static const sluice_v1_QueryRequest wrong[] = {
+        { .has_output = true, .output.format = sluice_v1_QueryOutput_Format_CSV, .from_ns = 13 },
+        { .has_output = true, .output.format = sluice_v1_QueryOutput_Format_ARROW + 1 },
+        { .has_output = true, .output.times = sluice_v1_QueryOutput_Times_MS + 1 },
+        { .has_output = true, .output = { sluice_v1_QueryOutput_Format_ARROW, "", true, 19 } },
+        { .has_output = true, .output.columns = "time,prize" },
+    };
+    struct fixture *x = *state;
+
+    serve(x, true);
+    fill(x);
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
+        call(x, &(struct admin_request){ .which = ADMIN_QUERY, .query = wrong[i] });
+        assert_int_equal(x->response.code, EINVAL);
+    }
 }
 
 /* The client reads nothing meanwhile, so no more than the first few slices can have run. */
@@ -245,6 +303,8 @@ int main(void)
     cmocka_unit_test_setup_teardown(f, admin_fixture_setup, admin_fixture_teardown)
     const struct CMUnitTest tests[] = {
         QUERY_TEST(a_long_answer_has_each_event_once),
+        QUERY_TEST(a_file_is_the_same_for_an_early_and_a_late_reader),
+        QUERY_TEST(a_refused_query_gets_no_part_of_a_file),
         QUERY_TEST(a_failover_between_two_slices_ends_the_answer),
         QUERY_TEST(slow_readers_hold_nobody_up),
         QUERY_TEST(who_goes_away_ends_his_query),

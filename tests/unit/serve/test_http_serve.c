@@ -248,7 +248,7 @@ static void a_long_answer_has_each_event_once(void **state)
     assert_int_equal(count(text, "\n"), 10000);
     assert_int_equal(count(text, "{\"type\":\"trade\""), 10000);
     assert_non_null(strstr(text, "\"ingestionId\":\"3-20-499\""));
-    assert_true(atomic_load(&x->fake.query_slices) > 5);
+    assert_true(atomic_load(&x->fake.query_slices) > 1);
 }
 
 static void pages_follow_each_other(void **state)

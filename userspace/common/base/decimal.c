@@ -1,43 +1,53 @@
 /*
- * decimal.c - see decimal.h.
+ * decimal.c - writes decimal numbers as text: see decimal.h and digits.h.
  */
 #include "base/decimal.h"
 
-#include <string.h>
+#include "base/digits.h"
 
-static const char *put(char ret[DECIMAL_TEXT_BYTES], bool negative, unsigned __int128 whole,
-                       uint64_t part)
+_Static_assert(DECIMAL_TEXT_BYTES >= 39 + 1 + DECIMAL_SCALE_MAX + 1, "a sum fits");
+
+static char *put_whole(char *to, unsigned __int128 whole)
 {
-    char text[DECIMAL_TEXT_BYTES];
-    size_t at = sizeof text;
-    unsigned decimals = DECIMAL_SCALE_MAX;
+    if (whole < DIGITS_EIGHT)
+        return digits_put_scaled(to, (uint64_t)whole, 0);
+    const unsigned __int128 high =
+        whole <= UINT64_MAX ? (uint64_t)whole / DIGITS_EIGHT : whole / DIGITS_EIGHT;
+
+    return digits_put_eight(put_whole(to, high), (uint32_t)(whole - high * DIGITS_EIGHT));
+}
+
+char *digits_put_parts(char *to, unsigned __int128 whole, uint64_t part)
+{
+    const uint64_t ten_digits = 100ull * DIGITS_EIGHT, rest = part % ten_digits;
+    const uint64_t first = digits_split((uint32_t)(part / ten_digits));
 
     assert(part < DECIMAL_ONE);
-    text[--at] = '\0';
-    for (; part > 0 && part % 10 == 0; part /= 10)
-        decimals--;
-    for (; part > 0 || (decimals > 0 && text[at] != '\0'); part /= 10, decimals--)
-        text[--at] = (char)('0' + part % 10);
-    if (text[at] != '\0')
-        text[--at] = '.';
-    do {
-        text[--at] = (char)('0' + (unsigned)(whole % 10));
-        whole /= 10;
-    } while (whole > 0);
-    if (negative)
-        text[--at] = '-';
-    memcpy(ret, text + at, sizeof text - at);
-    return ret;
+    to = put_whole(to, whole);
+    if (rest == 0)
+        return digits_store_fraction(to, first);
+    *to++ = '.';
+    to = digits_store(to, first, 8);
+    *to++ = (char)('0' + rest / DIGITS_EIGHT / 10);
+    *to++ = (char)('0' + rest / DIGITS_EIGHT % 10);
+    to = digits_put_eight(to, (uint32_t)(rest % DIGITS_EIGHT));
+    while (to[-1] == '0')
+        to--;
+    return to;
 }
 
 const char *decimal_price_text(char ret[DECIMAL_TEXT_BYTES], __int128 price)
 {
-    unsigned __int128 p = price < 0 ? -(unsigned __int128)price : (unsigned __int128)price;
+    const unsigned __int128 all = price < 0 ? -(unsigned __int128)price : (unsigned __int128)price;
+    const unsigned __int128 whole = all / DECIMAL_ONE;
 
-    return put(ret, price < 0, p / DECIMAL_ONE, (uint64_t)(p % DECIMAL_ONE));
+    ret[0] = '-';
+    *digits_put_parts(ret + (price < 0), whole, (uint64_t)(all - whole * DECIMAL_ONE)) = '\0';
+    return ret;
 }
 
 const char *decimal_sum_text(char ret[DECIMAL_TEXT_BYTES], const struct decimal_sum *sum)
 {
-    return put(ret, false, sum->whole, sum->part);
+    *digits_put_parts(ret, sum->whole, sum->part) = '\0';
+    return ret;
 }

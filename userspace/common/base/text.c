@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/hex.h"
 #include "base/date.h"
-#include "base/decimal.h"
+#include "base/digits.h"
 
 #define SCALE_MAX  18
 #define DIGITS_MAX 2000 /* of a number as it is written; a double has at most 1,075 */
@@ -215,36 +215,25 @@ int text_time(const char *text, size_t bytes, uint64_t *ret_ns)
     return 0;
 }
 
-/* Two digits, or more with those before them. */
-static char *digits_put(char *ret, unsigned n, unsigned v)
-{
-    for (char *at = ret + n; at > ret; v /= 10)
-        *--at = (char)('0' + v % 10);
-    return ret + n;
-}
-
 void text_time_put(char ret[TEXT_TIME_BYTES_MAX], uint64_t ns)
 {
-    unsigned second = (unsigned)(ns / NS_PER_S % 86400);
+    const uint32_t second = (uint32_t)(ns / NS_PER_S % 86400), decimals = (uint32_t)(ns % NS_PER_S);
     int32_t year, month, day;
-    char *at = ret;
+    char date[8], time[8];
 
     date_from_days((int32_t)(ns / NS_PER_S / 86400), &year, &month, &day);
-    at = digits_put(at, 4, (unsigned)year);
-    *at++ = '-';
-    at = digits_put(at, 2, (unsigned)month);
-    *at++ = '-';
-    at = digits_put(at, 2, (unsigned)day);
-    *at++ = 'T';
-    at = digits_put(at, 2, second / 3600);
-    *at++ = ':';
-    at = digits_put(at, 2, second / 60 % 60);
-    *at++ = ':';
-    at = digits_put(at, 2, second % 60);
-    *at++ = '.';
-    at = digits_put(at, 9, (unsigned)(ns % NS_PER_S));
-    *at++ = 'Z';
-    *at = '\0';
+    digits_put_eight(date, (uint32_t)(year * 10000 + month * 100 + day));
+    digits_put_eight(time, (second / 3600 * 10000 + second / 60 % 60 * 100 + second % 60) * 100 +
+                               decimals / DIGITS_EIGHT);
+    memcpy(ret, "YYYY-MM-DDThh:mm:ss.123456789Z", TEXT_TIME_BYTES + 1);
+    memcpy(ret, date, 4);
+    memcpy(ret + 5, date + 4, 2);
+    memcpy(ret + 8, date + 6, 2);
+    memcpy(ret + 11, time, 2);
+    memcpy(ret + 14, time + 2, 2);
+    memcpy(ret + 17, time + 4, 2);
+    ret[20] = time[7];
+    digits_put_eight(ret + 21, decimals % DIGITS_EIGHT);
 }
 
 /* --- bytes ---------------------------------------------------------------------------------- */

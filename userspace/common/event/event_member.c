@@ -13,46 +13,14 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/digits.h"
 #include "base/protobuf/event_details.h"
+#include "base/protobuf/event_known.h"
 #include "base/protobuf/event_vectors.h"
 #include "base/text.h"
 #include "base/utf8.h"
+#include "event/event_member.h"
 #include "event/event_private.h"
-
-enum kind {
-    KIND_TYPE,
-    KIND_TEXT,
-    KIND_ID,
-    KIND_TIME,
-    KIND_TRACE,
-    KIND_PRICE,
-    KIND_SIZE,
-    KIND_COUNT, /* 0: not known */
-    KIND_FLAG,
-    KIND_SIDE,
-    KIND_SESSION,
-    KIND_LATENCY,
-    KIND_SCORE, /* alone in a message, since 0 is a score, too */
-    KIND_BODY,
-    KIND_BODY_BASE64,
-    KIND_RAW_BASE64,
-    KIND_LEVELS,
-    KIND_ATTRIBUTES,
-    KIND_EXTRA,
-    KIND_ENVELOPE,
-    KIND_IS_WHOLE, /* this flag and the next are left out when they are false */
-    KIND_TIME_ASSIGNED,
-};
-
-/* A member stands in Event, in the enrichment, or in the details that have a number for it. */
-struct member {
-    const char *name;
-    uint8_t name_bytes, kind;
-    uint8_t top, enrichment;
-    bool is_appended;
-    uint8_t other; /* the member is left out if it and this field are both 0 */
-    uint8_t trade, quote, orderbook, bar, custom;
-};
 
 #define TOP(field)         .top = sluice_v1_Event_##field##_tag
 #define ENRICHMENT(field)  .enrichment = sluice_v1_Enrichment_##field##_tag
@@ -100,6 +68,19 @@ _Static_assert(sizeof session / sizeof *session == _sluice_v1_Session_ARRAYSIZE 
 const char *const event_level_name[3] = { "price", "size", "orders" };
 
 unsigned event_members(void) { return sizeof members / sizeof *members; }
+
+const struct member *event_member_at(unsigned member)
+{
+    assert(member < event_members());
+    return &members[member];
+}
+
+bool event_member_has_vector(const struct member *m, bool of_trade)
+{
+    if (m->top != 0)
+        return m->top <= sluice_v1_Event_symbol_tag && m->kind != KIND_RAW_BASE64;
+    return of_trade ? m->trade != 0 && !event_is_amendment_tag(m->trade) : m->quote != 0;
+}
 
 const char *event_member_name(unsigned member)
 {
@@ -198,29 +179,21 @@ static struct value text(const void *data, size_t bytes)
 
 static struct value word(const char *w) { return w != NULL ? text(w, strlen(w)) : none(); }
 
-/* digits / 10^scale in its shortest form: 187.5, -0.01, 300. Its digits go up to the middle of what
- * they may need. */
+/* digits / 10^scale in its shortest form: 187.5, -0.01, 300. */
 static struct value decimal(struct event_view *v, bool negative, uint64_t digits, uint64_t scale)
 {
-    char *at = v->made + 64, *end = at;
+    char *end;
 
     if (digits == 0)
         scale = 0;
-    for (; scale > 0 && digits % 10 == 0; scale--)
+    for (; scale > EVENT_SCALE_MAX && digits % 10 == 0; scale--)
         digits /= 10;
-    if (scale > EVENT_SCALE_MAX) {
+    v->made[0] = '-';
+    end = digits_put_scaled(v->made + negative, digits,
+                            scale > EVENT_SCALE_MAX ? 0 : (unsigned)scale);
+    if (scale > EVENT_SCALE_MAX)
         end += snprintf(end, 32, "e-%" PRIu64, scale);
-        scale = 0;
-    }
-    for (uint64_t place = 0; digits > 0 || place <= scale; place++, digits /= 10) {
-        if (place == scale && scale > 0)
-            *--at = '.';
-        *--at = (char)('0' + digits % 10);
-    }
-    if (negative)
-        *--at = '-';
-    assert(at >= v->made);
-    return (struct value){ VALUE_NUMBER, (uint32_t)(end - at), at };
+    return (struct value){ VALUE_NUMBER, (uint32_t)(end - v->made), v->made };
 }
 
 static struct value number_text(struct event_view *v, struct event_number n)
@@ -259,17 +232,23 @@ static bool latency(const struct event_view *v, uint64_t received_ns, struct eve
     return true;
 }
 
-/* Text as it is, and hex:... for other bytes. */
+struct value event_id_value(char made[EVENT_ID_TEXT_MAX], const uint8_t *id, size_t bytes)
+{
+    _Static_assert(EVENT_ID_BYTES_MAX == sizeof((sluice_v1_Event *)0)->id.bytes, "as in Event");
+    if (text_id_is_readable((const char *)id, bytes))
+        return text(id, bytes);
+    if (bytes > EVENT_ID_BYTES_MAX)
+        return none();
+    memcpy(made, "hex:", 4);
+    return text(made, 4 + text_hex_put(made + 4, id, bytes));
+}
+
 static struct value id(struct event_view *v, const struct event_field *f)
 {
-    if (text_id_is_readable((const char *)f->data, f->number))
-        return text(f->data, f->number);
-    if (f->number > sizeof((sluice_v1_Event *)0)->id.bytes) {
-        v->is_bad = true;
-        return none();
-    }
-    memcpy(v->made, "hex:", 4);
-    return text(v->made, 4 + text_hex_put(v->made + 4, f->data, f->number));
+    const struct value made = event_id_value(v->made, f->data, f->number);
+
+    v->is_bad |= made.kind == VALUE_NONE;
+    return made;
 }
 
 /* W3C's text form: 00-<trace id>-<parent id>-<flags>. */
@@ -375,8 +354,7 @@ static inline const struct event_field *fields_of(struct event_view *v, const st
     return *ret_number != 0 ? event_detail(v) : NULL;
 }
 
-/* The field with the scale of a detail's prices or sizes. */
-static unsigned scale_field(uint32_t detail, bool of_price)
+unsigned event_scale_field(uint32_t detail, bool of_price)
 {
     static const uint8_t number[][2] = {
         [sluice_v1_Event_trade_tag] = { sluice_v1_Trade_size_scale_tag,
@@ -395,7 +373,7 @@ static unsigned scale_field(uint32_t detail, bool of_price)
 static uint64_t scale_of(const struct event_view *v, bool of_price)
 {
     assert(v->detail_is_read);
-    return v->in[scale_field(v->detail, of_price)].number;
+    return v->in[event_scale_field(v->detail, of_price)].number;
 }
 
 /* The fields of one detail that a member needs. It has this number there, or 0. */
@@ -404,9 +382,9 @@ static uint32_t detail_fields(const struct member *m, uint32_t detail, unsigned 
     uint32_t set = EVENT_DETAIL_BIT(number) | (m->other != 0 ? EVENT_DETAIL_BIT(m->other) : 0);
 
     if (m->kind == KIND_PRICE || m->kind == KIND_LEVELS)
-        set |= EVENT_DETAIL_BIT(scale_field(detail, true));
+        set |= EVENT_DETAIL_BIT(event_scale_field(detail, true));
     if (m->kind == KIND_SIZE || m->kind == KIND_LEVELS)
-        set |= EVENT_DETAIL_BIT(scale_field(detail, false));
+        set |= EVENT_DETAIL_BIT(event_scale_field(detail, false));
     return number != 0 ? set : 0;
 }
 

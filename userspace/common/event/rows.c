@@ -4,66 +4,101 @@
 #include "event/rows.h"
 
 #include <errno.h>
-#include <inttypes.h>
-#include <stdbool.h>
-#include <string.h>
 
-#include "base/clock.h"
 #include "base/output/formula_guard.h"
 #include "base/protobuf/event_bounds.h"
-#include "base/text.h"
 #include "event/bar_columns.h"
 #include "event/event_json.h"
+#include "event/rows_cell.h"
 #include "proto/event.pb.h"
 
 #define LIST_BYTES_MAX (EVENT_LEVELS_MAX * 56u) /* of the levels of a side, or of attributes */
 #define MINUTE_NS      (60 * NS_PER_S)
-
-static bool is_json(enum rows_format format)
-{
-    return format != ROWS_CSV && format != ROWS_CSV_VERBATIM;
-}
-
-static int written(FILE *out) { return ferror(out) ? -EIO : 0; }
+#define VERBATIM       (ROWS_OF_QUOTE - 1) /* in place of a member: the column `verbatim` */
 
 /* --- cells ------------------------------------------------------------------------------------ */
 
-/* Writes untrusted text in a cell. ROWS_CSV makes a spreadsheet show it, and not compute it. */
-static void csv_text(FILE *out, enum rows_format format, const char *text, size_t bytes)
+char *rows_put_text(char *to, const struct rows *r, const char *text, size_t bytes)
 {
-    bool formula = format == ROWS_CSV && formula_needs_guard(text, bytes), quoted = formula;
+    if (rows_are_json(r))
+        return to + text_json_put(to, text, bytes);
+    const bool formula = r->format == ROWS_CSV && formula_needs_guard(text, bytes);
+    bool quoted = formula;
 
     for (size_t i = 0; i < bytes; i++)
         quoted |= text[i] == '"' || text[i] == ',' || (unsigned char)text[i] < ' ';
-    if (quoted)
-        fputc('"', out);
+    if (!quoted)
+        return mempcpy(to, text, bytes);
+    *to++ = '"';
     if (formula)
-        fputc('\'', out);
+        *to++ = '\'';
     for (size_t i = 0; i < bytes; i++) {
         if (text[i] == '"')
-            fputc('"', out);
-        fputc(text[i], out);
+            *to++ = '"';
+        *to++ = text[i];
     }
-    if (quoted)
-        fputc('"', out);
+    *to++ = '"';
+    return to;
+}
+
+static void add_text(struct rows *r, const char *text, size_t bytes)
+{
+    char *to = buffer_room(r->out, ROWS_ESCAPE_BYTES * bytes + ROWS_CELL_BYTES);
+
+    if (to != NULL)
+        r->out->bytes += (size_t)(rows_put_text(to, r, text, bytes) - to);
+}
+
+static void add_char(struct rows *r, char c)
+{
+    struct buffer *out = r->out;
+
+    if (out->bytes + 1 < out->room || buffer_room(out, 1) != NULL)
+        out->at[out->bytes++] = c;
+}
+
+/* Returns where the row begins. */
+static size_t begin_row(struct rows *r)
+{
+    const size_t begin = r->out->bytes;
+    char *to = buffer_room(r->out, 1);
+
+    if (to != NULL)
+        r->out->bytes += (size_t)(rows_put_separator(to, r) - to);
+    return begin;
+}
+
+/* After an error, it takes the row back. */
+static int end_row(struct rows *r, size_t begin, int e)
+{
+    add_char(r, '\n');
+    if (e == 0 && r->out->failed)
+        e = -ENOMEM;
+    if (e < 0)
+        r->out->bytes = begin;
+    return e;
 }
 
 /* Writes a cell of a count or a bar. An empty number has no value. */
-static void put_cell(FILE *out, enum rows_format format, const struct rows_columns *columns,
-                     unsigned i, const char *text, bool is_number)
+static void add_cell(struct rows *r, unsigned i, const char *text, bool is_number)
 {
-    if (is_json(format))
-        fprintf(out, "%s\"%s\":", i == 0 ? "{" : ", ", columns->name[i]);
+    const size_t bytes = strlen(text);
+    const bool is_json = rows_are_json(r);
+    char *to = buffer_room(r->out, ROWS_ESCAPE_BYTES * bytes + ROWS_CELL_BYTES);
+
+    if (to == NULL)
+        return;
+    if (is_json)
+        to = rows_put_key(i == 0 ? stpcpy(to, "{") : stpcpy(to, ", "), &r->key[i]);
     else if (i > 0)
-        fputc(',', out);
-    if (is_number)
-        fputs(is_json(format) && text[0] == '\0' ? "null" : text, out);
-    else if (is_json(format))
-        text_json_print(out, text);
+        *to++ = ',';
+    if (!is_number)
+        to = rows_put_text(to, r, text, bytes);
     else
-        csv_text(out, format, text, strlen(text));
-    if (i + 1 == columns->n)
-        fputs(is_json(format) ? "}\n" : "\n", out);
+        to = is_json && bytes == 0 ? stpcpy(to, "null") : mempcpy(to, text, bytes);
+    if (is_json && i + 1 == r->columns.n)
+        *to++ = '}';
+    r->out->bytes = (size_t)(to - r->out->at);
 }
 
 /* --- events ----------------------------------------------------------------------------------- */
@@ -83,7 +118,7 @@ static enum group group_of(unsigned member)
 }
 
 /* PRICE:SIZE[:ORDERS], with blanks between the levels. */
-static int csv_levels(FILE *out, enum rows_format format, struct event_view *view, unsigned member)
+static int csv_levels(struct rows *r, struct event_view *view, unsigned member)
 {
     char text[LIST_BYTES_MAX];
     struct event_walk walk;
@@ -103,12 +138,11 @@ static int csv_levels(FILE *out, enum rows_format format, struct event_view *vie
             bytes += v.bytes;
         }
     }
-    csv_text(out, format, text, bytes);
+    add_text(r, text, bytes);
     return 0;
 }
 
-static int csv_attributes(FILE *out, enum rows_format format, struct event_view *view,
-                          unsigned member)
+static int csv_attributes(struct rows *r, struct event_view *view, unsigned member)
 {
     char text[LIST_BYTES_MAX];
     struct event_walk walk;
@@ -126,23 +160,19 @@ static int csv_attributes(FILE *out, enum rows_format format, struct event_view 
     }
     if (bytes > 0)
         text[bytes++] = '}';
-    csv_text(out, format, text, bytes);
+    add_text(r, text, bytes);
     return 0;
 }
 
-/* Writes a flag or a JSON object. */
-static int csv_extra(FILE *out, enum rows_format format, struct value v)
+/* Writes the JSON of `extra` or of an envelope. */
+static int csv_object(struct rows *r, struct value v)
 {
     char text[EVENT_JSON_BYTES_MAX];
-    const char *end;
+    const char *end = json_compact(text, text + sizeof text, json_slice_of(v));
 
-    fputs(v.kind == VALUE_TRUE ? "true" : "", out);
-    if (v.kind != VALUE_OBJECT)
-        return 0;
-    end = json_compact(text, text + sizeof text, json_slice_of(v));
     if (end == NULL)
         return -EBADMSG;
-    csv_text(out, format, text, (size_t)(end - text));
+    add_text(r, text, (size_t)(end - text));
     return 0;
 }
 
@@ -154,151 +184,125 @@ static bool is_empty_body(const struct event_view *view, unsigned member)
            strcmp(event_member_name(member), "body") == 0;
 }
 
-static bool text_looks_guarded(struct value v)
+static bool has_text_that_looks_guarded(const struct rows *r, struct event_view *view)
 {
-    return v.kind == VALUE_TEXT && formula_has_guard(v.text, v.bytes);
+    for (unsigned i = 0; i < r->columns.n; i++) {
+        if (r->columns.at[i] == VERBATIM || event_member_kind(r->columns.at[i]) != VALUE_TEXT)
+            continue;
+        const struct value v = event_value(view, r->columns.at[i]);
+
+        if (v.kind == VALUE_TEXT && formula_has_guard(v.text, v.bytes))
+            return true;
+    }
+    return false;
 }
 
-/* Writes a cell without its comma. Returns whether its text looks guarded. */
-static bool csv_plain(FILE *out, enum rows_format format, struct event_view *view, unsigned member)
+static int csv_cell(struct rows *r, struct event_view *view, unsigned member)
 {
+    if (member == VERBATIM) {
+        if (r->format == ROWS_CSV_VERBATIM && has_text_that_looks_guarded(r, view))
+            buffer_put_text(r->out, "true");
+        return 0;
+    }
     const struct value v = event_value(view, member);
 
+    if (v.kind == VALUE_OBJECT)
+        return event_member_is_extra(member) ? csv_object(r, v) : csv_attributes(r, view, member);
+    if (v.kind == VALUE_LIST && !event_member_is_extra(member))
+        return csv_levels(r, view, member);
     if (v.kind == VALUE_TEXT)
-        csv_text(out, format, v.text, v.bytes);
+        add_text(r, v.text, v.bytes);
     else if (v.kind == VALUE_NUMBER)
-        fwrite(v.text, 1, v.bytes, out);
+        buffer_put(r->out, v.text, v.bytes);
     else if (v.kind == VALUE_TRUE || v.kind == VALUE_FALSE)
-        fputs(v.kind == VALUE_TRUE ? "true" : "false", out);
+        buffer_put_text(r->out, v.kind == VALUE_TRUE ? "true" : "false");
     else if (is_empty_body(view, member))
-        fputs("\"\"", out);
-    return text_looks_guarded(v);
-}
-
-static int csv_event(FILE *out, enum rows_format format, struct event_view *view)
-{
-    bool looks_guarded = false;
-    int e = 0;
-
-    for (unsigned i = 0; i < event_members(); i++) {
-        const enum group group = group_of(i);
-
-        if (group == GROUP_APPENDED && format == ROWS_CSV_VERBATIM)
-            looks_guarded |= text_looks_guarded(event_value(view, i));
-        if (group != GROUP_PLAIN)
-            continue;
-        looks_guarded |= csv_plain(out, format, view, i);
-        fputc(',', out);
-    }
-    for (unsigned i = 0; e == 0 && i < event_members(); i++) {
-        if (group_of(i) != GROUP_NESTED)
-            continue;
-        e = event_member_kind(i) == VALUE_LIST ? csv_levels(out, format, view, i)
-                                               : csv_attributes(out, format, view, i);
-        fputc(',', out);
-    }
-    fputs(format == ROWS_CSV_VERBATIM && looks_guarded ? "true" : "", out);
-    for (unsigned i = 0; e == 0 && i < event_members(); i++) {
-        if (group_of(i) != GROUP_EXTRA)
-            continue;
-        fputc(',', out);
-        e = csv_extra(out, format, event_value(view, i));
-    }
-    for (unsigned i = 0; e == 0 && i < event_members(); i++) {
-        if (!event_member_is_appended(i))
-            continue;
-        fputc(',', out);
-        csv_plain(out, format, view, i);
-    }
-    fputc('\n', out);
-    return e < 0 ? e : written(out);
+        buffer_put_text(r->out, "\"\"");
+    return 0;
 }
 
 /* Programs skip an empty line, so a row with one empty cell has quotes. */
-static bool is_empty_row(const struct rows_columns *columns, struct event_view views[2])
+static int csv_event(struct rows *r, struct event_view views[2])
 {
-    struct event_view *view = &views[columns->at[0] / ROWS_OF_QUOTE];
-    const unsigned member = columns->at[0] % ROWS_OF_QUOTE;
-    struct event_walk walk;
-
-    if (columns->n > 1 || is_empty_body(view, member))
-        return false;
-    if (event_value(view, member).kind != VALUE_LIST)
-        return event_value(view, member).kind == VALUE_NONE;
-    event_walk_init(&walk, view, member);
-    return !event_walk_next(&walk, view);
-}
-
-static int csv_chosen(FILE *out, enum rows_format format, const struct rows_columns *columns,
-                      struct event_view views[2])
-{
+    const size_t begin = r->out->bytes;
     int e = 0;
 
-    fputs(is_empty_row(columns, views) ? "\"\"" : "", out);
-    for (unsigned i = 0; e == 0 && i < columns->n; i++) {
-        struct event_view *view = &views[columns->at[i] / ROWS_OF_QUOTE];
-        const unsigned member = columns->at[i] % ROWS_OF_QUOTE;
-
-        if (group_of(member) == GROUP_EXTRA)
-            e = csv_extra(out, format, event_value(view, member));
-        else if (group_of(member) != GROUP_NESTED)
-            csv_plain(out, format, view, member);
-        else if (event_member_kind(member) == VALUE_LIST)
-            e = csv_levels(out, format, view, member);
-        else
-            e = csv_attributes(out, format, view, member);
-        fputc(i + 1 < columns->n ? ',' : '\n', out);
+    for (unsigned i = 0; e == 0 && i < r->columns.n; i++) {
+        if (i > 0)
+            add_char(r, ',');
+        e = csv_cell(r, &views[r->columns.at[i] / ROWS_OF_QUOTE], r->columns.at[i] % ROWS_OF_QUOTE);
     }
-    return e < 0 ? e : written(out);
+    if (r->out->bytes == begin)
+        buffer_put_text(r->out, "\"\"");
+    return e;
 }
 
 /* As in the whole event, a member without a value is left out. */
-static int json_chosen(FILE *out, const struct rows_columns *columns, struct event_view views[2])
+static int json_chosen(struct rows *r, struct event_view views[2])
 {
-    char text[EVENT_JSON_BYTES_MAX];
-    const char *comma = "";
+    bool is_first = true;
 
-    fputc('{', out);
-    for (unsigned i = 0; i < columns->n; i++) {
-        const ssize_t n =
-            event_member_put(text, sizeof text, &views[columns->at[i] / ROWS_OF_QUOTE],
-                             columns->at[i] % ROWS_OF_QUOTE);
+    add_char(r, '{');
+    for (unsigned i = 0; i < r->columns.n; i++) {
+        const unsigned at = r->columns.at[i];
+        char *to = buffer_room(r->out, ROWS_CELL_BYTES + EVENT_JSON_BYTES_MAX);
+
+        if (to == NULL)
+            return -ENOMEM;
+        *to = ',';
+        to = rows_put_key(to + !is_first, &r->key[i]);
+        const ssize_t n = event_member_put(to, EVENT_JSON_BYTES_MAX, &views[at / ROWS_OF_QUOTE],
+                                           at % ROWS_OF_QUOTE);
 
         if (n < 0)
             return (int)n;
-        if (n == 0)
-            continue;
-        fprintf(out, "%s\"%s\":%.*s", comma, columns->name[i], (int)n, text);
-        comma = ",";
+        if (n > 0)
+            r->out->bytes = (size_t)(to + n - r->out->at);
+        is_first &= n == 0;
     }
-    fputs("}\n", out);
-    return written(out);
+    add_char(r, '}');
+    return 0;
 }
 
-int rows_event(FILE *out, enum rows_format format, const struct rows_columns *columns,
-               const void *event, size_t event_bytes, const void *enrichment,
+static int json_whole(struct rows *r, struct event_view *view)
+{
+    const enum event_shape shape = r->format == ROWS_ENVELOPE   ? EVENT_SHAPE_ENVELOPE
+                                   : r->format == ROWS_ORIGINAL ? EVENT_SHAPE_ORIGINAL
+                                                                : EVENT_SHAPE_FLAT;
+    char *to = buffer_room(r->out, EVENT_JSON_BYTES_MAX);
+    const ssize_t n = to != NULL ? event_shape_put(to, EVENT_JSON_BYTES_MAX, view, shape) : -ENOMEM;
+
+    r->out->bytes += n > 0 ? (size_t)n : 0;
+    return n < 0 ? (int)n : 0;
+}
+
+int rows_event(struct rows *r, const void *event, size_t event_bytes, const void *enrichment,
                size_t enrichment_bytes, const void *quote, size_t quote_bytes,
                const char *(*type_name)(unsigned type))
 {
     struct event_view views[2]; /* the event and its quote */
     int e = event_view_init(&views[0], event, event_bytes, enrichment, enrichment_bytes, type_name);
 
+    if (e == 0 && !r->is_whole)
+        e = event_view_init(&views[1], quote, quote_bytes, NULL, 0, NULL);
     if (e < 0)
         return e;
-    views[0].times_in_ms = columns->times == TIME_FORM_MS;
-    if (is_json(format) && columns->n == 0)
-        return event_shape_print(out,
-                                 format == ROWS_ENVELOPE   ? EVENT_SHAPE_ENVELOPE
-                                 : format == ROWS_ORIGINAL ? EVENT_SHAPE_ORIGINAL
-                                                           : EVENT_SHAPE_FLAT,
-                                 &views[0]);
-    e = event_view_init(&views[1], quote, quote_bytes, NULL, 0, NULL);
-    if (e < 0)
-        return e;
-    views[1].times_in_ms = views[0].times_in_ms;
-    return is_json(format)  ? json_chosen(out, columns, views)
-           : columns->n > 0 ? csv_chosen(out, format, columns, views)
-                            : csv_event(out, format, views);
+    views[0].times_in_ms = views[1].times_in_ms = r->columns.times == TIME_FORM_MS;
+    const size_t begin = begin_row(r);
+
+    e = !rows_are_json(r) ? csv_event(r, views)
+        : r->is_whole     ? json_whole(r, &views[0])
+                          : json_chosen(r, views);
+    return end_row(r, begin, e);
+}
+
+uint32_t rows_fields(const struct rows *r)
+{
+    uint32_t set = r->is_whole ? EVENT_ALL_FIELDS | EVENT_ENRICHMENT : 0;
+
+    for (unsigned i = 0; !r->is_whole && i < r->columns.n; i++)
+        set |= event_member_fields(r->columns.at[i] % ROWS_OF_QUOTE);
+    return set;
 }
 
 /* --- counts ----------------------------------------------------------------------------------- */
@@ -349,61 +353,87 @@ const char *rows_group(char ret[ROWS_GROUP_BYTES], sluice_v1_QueryRequest_What w
     return ret;
 }
 
-int rows_count(FILE *out, enum rows_format format, const struct rows_columns *columns,
-               sluice_v1_QueryRequest_What what, const sluice_v1_QueryCount *count,
+int rows_count(struct rows *r, sluice_v1_QueryRequest_What what, const sluice_v1_QueryCount *count,
                const char *(*type_name)(unsigned type))
 {
     char made[ROWS_GROUP_BYTES], events[24];
-    const char *group = rows_group(made, what, count, columns->times, type_name);
+    const char *group = rows_group(made, what, count, r->columns.times, type_name);
     const bool group_is_number =
-        what == sluice_v1_QueryRequest_What_BY_MINUTE && columns->times == TIME_FORM_MS;
+        what == sluice_v1_QueryRequest_What_BY_MINUTE && r->columns.times == TIME_FORM_MS;
+    const size_t begin = begin_row(r);
 
     *text_uint64_put(events, count->events) = '\0';
-    for (unsigned i = 0; i < columns->n; i++) {
-        const bool is_count = columns->at[i] == ROWS_COUNT_EVENTS;
+    for (unsigned i = 0; i < r->columns.n; i++) {
+        const bool is_count = r->columns.at[i] == ROWS_COUNT_EVENTS;
 
-        put_cell(out, format, columns, i, is_count ? events : group, is_count || group_is_number);
+        add_cell(r, i, is_count ? events : group, is_count || group_is_number);
     }
-    return written(out);
+    return end_row(r, begin, 0);
 }
 
 /* --- bars ------------------------------------------------------------------------------------- */
 
-int rows_bar(FILE *out, enum rows_format format, const struct rows_columns *columns,
-             const sluice_v1_QueryRequest *request, const struct bar_out *bar)
+int rows_bar(struct rows *r, const sluice_v1_QueryRequest *request, const struct bar_out *bar)
 {
+    const enum time_form times = r->columns.times;
     const struct bar_column *all[BAR_COLUMNS_MAX];
+    const size_t begin = begin_row(r);
     char made[BAR_CELL_BYTES];
 
     (void)bar_columns(request, all);
-    for (unsigned i = 0; i < columns->n; i++) {
-        const struct bar_column *c = all[columns->at[i]];
+    for (unsigned i = 0; i < r->columns.n; i++) {
+        const struct bar_column *c = all[r->columns.at[i]];
 
-        put_cell(out, format, columns, i, bar_column_text(made, c, request, bar, columns->times),
-                 c->kind == BAR_TIME ? columns->times == TIME_FORM_MS : c->kind != BAR_TEXT);
+        add_cell(r, i, bar_column_text(made, c, request, bar, times),
+                 c->kind == BAR_TIME ? times == TIME_FORM_MS : c->kind != BAR_TEXT);
     }
-    return written(out);
+    return end_row(r, begin, 0);
 }
 
-/* --- the first line --------------------------------------------------------------------------- */
+/* --- the columns ------------------------------------------------------------------------------ */
 
-static void head_of_events(FILE *out)
+static void add_column(struct rows_columns *columns, unsigned at, const char *name)
 {
+    assert(columns->n < ROWS_COLUMNS_MAX);
+    columns->at[columns->n] = (uint8_t)at;
+    columns->name[columns->n++] = name;
+}
+
+static void list_all_members(struct rows_columns *ret)
+{
+    assert(event_members() <= VERBATIM);
     for (enum group group = GROUP_PLAIN; group <= GROUP_APPENDED; group++) {
-        fputs(group == GROUP_EXTRA ? "verbatim" : "", out);
+        if (group == GROUP_EXTRA)
+            add_column(ret, VERBATIM, "verbatim");
         for (unsigned i = 0; i < event_members(); i++)
             if (group_of(i) == group)
-                fprintf(out, group >= GROUP_EXTRA ? ",%s" : "%s,", event_member_name(i));
+                add_column(ret, i, event_member_name(i));
     }
-    fputc('\n', out);
 }
 
-void rows_head(FILE *out, enum rows_format format, const struct rows_columns *columns)
+void rows_init(struct rows *r, struct buffer *out, enum rows_format format,
+               const struct rows_columns *columns, bool is_array)
 {
-    if (is_json(format))
-        return;
-    if (columns->n == 0)
-        head_of_events(out);
-    for (unsigned i = 0; i < columns->n; i++)
-        fprintf(out, "%s%c", columns->name[i], i + 1 < columns->n ? ',' : '\n');
+    *r = (struct rows){ .out = out,
+                        .format = format,
+                        .is_array = is_array,
+                        .is_whole = columns->n == 0,
+                        .columns = *columns };
+    assert(!is_array || rows_are_json(r));
+    if (r->is_whole && !rows_are_json(r))
+        list_all_members(&r->columns);
+    for (unsigned i = 0; i < columns->n; i++) {
+        assert(strlen(columns->name[i]) < ROWS_NAME_BYTES);
+        r->key[i].bytes =
+            (unsigned)snprintf(r->key[i].text, sizeof r->key[i].text, "\"%s\":", columns->name[i]);
+    }
+}
+
+int rows_head(struct rows *r)
+{
+    for (unsigned i = 0; !rows_are_json(r) && i < r->columns.n; i++) {
+        buffer_put_text(r->out, r->columns.name[i]);
+        add_char(r, i + 1 < r->columns.n ? ',' : '\n');
+    }
+    return r->out->failed ? -ENOMEM : 0;
 }

@@ -5,23 +5,22 @@
  * does not. `sluice send --csv` reads the events of both back. So that it takes no apostrophe off a
  * text that only looks guarded, such a row has `true` in the column `verbatim`.
  *
- * Thread:  any.
- * Memory:  600 KiB of the stack.
- * Errors:  -EIO: the stream refused; -EBADMSG: the bytes are no event.
+ * Thread:  one owner.
+ * Memory:  700 KiB of the stack. The rows are appended to the caller's buffer.
+ * Errors:  -ENOMEM; -EBADMSG: the bytes are no event. The buffer then has only whole rows.
  */
 #ifndef SLUICE_EVENT_ROWS_H
 #define SLUICE_EVENT_ROWS_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdio.h>
-
+#include "base/output/buffer.h"
+#include "base/protobuf/event_vectors.h"
 #include "event/bar_out.h"
 #include "event/time_form.h"
 #include "proto/admin.pb.h"
 
 #define ROWS_GROUP_BYTES 40u
 #define ROWS_COLUMNS_MAX 96u
+#define ROWS_NAME_BYTES  48u
 #define ROWS_OF_QUOTE    128u /* added to a member's number: it is that of a trade's quote */
 
 /* The last two are JSON with the events in another shape: see event_json.h. */
@@ -38,27 +37,48 @@ struct rows_columns {
     enum time_form times; /* of all columns that have times */
 };
 
+/* A column's name as JSON has it before a value. The text is copied 16 bytes at a time. */
+struct rows_key {
+    char text[ROWS_NAME_BYTES + 16];
+    unsigned bytes;
+};
+
+struct rows {
+    struct buffer *out;
+    enum rows_format format;
+    bool is_array; /* each row but the first begins with a comma */
+    bool has_rows;
+    bool is_whole; /* no columns were chosen, so events have all members */
+    struct rows_columns columns;
+    struct rows_key key[ROWS_COLUMNS_MAX];
+};
+
 static inline bool rows_are_counts(const sluice_v1_QueryRequest *r)
 {
     return r->what >= sluice_v1_QueryRequest_What_COUNT &&
            r->what <= sluice_v1_QueryRequest_What_BY_MINUTE;
 }
 
-/* The names of the columns, if the format has such a line. Events may have no columns chosen here
- * and below, and then have all. */
-void rows_head(FILE *out, enum rows_format format, const struct rows_columns *columns);
+/* Borrows the buffer and the names. Events may have no columns chosen, and then have all. */
+void rows_init(struct rows *r, struct buffer *out, enum rows_format format,
+               const struct rows_columns *columns, bool is_array);
+
+/* The names of the columns, if the format has such a line. */
+int rows_head(struct rows *r);
 
 /* Writes an event with its enrichment, which may be in separate memory (enrichment_bytes 0: it is
  * not). quote: the bytes for columns with ROWS_OF_QUOTE; there may be none. */
-int rows_event(FILE *out, enum rows_format format, const struct rows_columns *columns,
-               const void *event, size_t event_bytes, const void *enrichment,
+int rows_event(struct rows *r, const void *event, size_t event_bytes, const void *enrichment,
                size_t enrichment_bytes, const void *quote, size_t quote_bytes,
                const char *(*type_name)(unsigned type));
-int rows_count(FILE *out, enum rows_format format, const struct rows_columns *columns,
-               sluice_v1_QueryRequest_What what, const sluice_v1_QueryCount *count,
+int rows_count(struct rows *r, sluice_v1_QueryRequest_What what, const sluice_v1_QueryCount *count,
                const char *(*type_name)(unsigned type));
-int rows_bar(FILE *out, enum rows_format format, const struct rows_columns *columns,
-             const sluice_v1_QueryRequest *request, const struct bar_out *bar);
+int rows_bar(struct rows *r, const sluice_v1_QueryRequest *request, const struct bar_out *bar);
+
+/* The fields that rows_event() reads, as a set of event_vectors.h. */
+uint32_t rows_fields(const struct rows *r);
+/* Writes the same as rows_event() for each row. Columns were chosen, and need no enrichment. */
+int rows_vectors(struct rows *r, const struct event_vectors *events);
 
 /* What the counts are grouped by: "symbol"; NULL: by nothing. */
 const char *rows_group_name(sluice_v1_QueryRequest_What what);

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -22,6 +23,7 @@
 #include "net/keep_alive.h"
 
 #define CLIENT_BUF_BYTES (ADMIN_RESPONSE_BYTES_MAX + ADMIN_DELIMITER_MAX)
+#define LARGE_BYTES      (64u << 10)
 #define CONNECT_MS_MAX   10000 /* to connect and shake hands */
 
 int admin_client_open(struct admin_client *ret, const char *path)
@@ -306,18 +308,22 @@ bool admin_client_ready(const struct admin_client *c)
     return client_find(c, &head, &body) != -EAGAIN;
 }
 
-/* Reads more bytes into the buffer. */
+/* Reads more bytes into the buffer. It stops shortly after the end of a large response, because
+ * what follows has to be moved to the front. */
 static int client_fill(struct admin_client *c, int timeout_ms)
 {
+    size_t head = 0, body = 0, end = CLIENT_BUF_BYTES;
     ssize_t n;
 
+    if (client_find(c, &head, &body) == -EAGAIN && body >= LARGE_BYTES)
+        end = MIN(head + body + ADMIN_DELIMITER_MAX, end);
     if (c->at > 0) {
         memmove(c->buf, c->buf + c->at, c->bytes - c->at);
         c->bytes -= c->at;
         c->at = 0;
     }
-    assert(c->bytes < CLIENT_BUF_BYTES);
-    n = client_read(c, c->buf + c->bytes, CLIENT_BUF_BYTES - c->bytes, timeout_ms);
+    assert(c->bytes < end);
+    n = client_read(c, c->buf + c->bytes, end - c->bytes, timeout_ms);
     if (n < 0)
         return (int)n;
     if (n == 0)

@@ -64,25 +64,25 @@ static void warn_of_withdrawn(const sluice_v1_QueryEnd *end)
                   end->withdrawal);
 }
 
-int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end)
+int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end, bool is_written)
 {
+    const uint64_t rounded =
+        is_written || o->export == NULL ? end->rounded : export_rounded(o->export);
     const bool has_begun = o->export != NULL && (o->event == NULL || end->events > 0);
     int e = 0, rc;
 
-    if (has_begun) {
-        export_note_end(o->export, end);
-        e = export_end(o->export, !end->late && !end->full);
-    }
+    if (has_begun && !is_written)
+        e = query_print_end(o, end);
     if (o->format == QUERY_CHART)
         (void)query_chart_end(); /* cli_finish() prints what is wrong */
     rc = cli_finish(CLI_OK);
     if (rc == CLI_OK && e < 0)
         return cli_error(CLI_REFUSED, "the output cannot be written: %s", strerror(-e));
-    if (o->export != NULL && export_rounded(o->export) > 0)
+    if (rounded > 0)
         fprintf(stderr,
                 "sluice: events with a rounded price or size: %" PRIu64
                 " (--decimals 18 keeps all digits)\n",
-                export_rounded(o->export));
+                rounded);
     if (rc == CLI_OK && end->events == 0 && o->event == NULL && o->format == QUERY_TABLE &&
         o->request.what != sluice_v1_QueryRequest_What_COUNT && isatty(STDOUT_FILENO))
         fputs("there are no such events\n", stderr); /* for people; programs see that */

@@ -32,6 +32,22 @@ static int on_count(void *arg, const sluice_v1_QueryCount *count)
 
 static int on_bar(void *arg, const struct bar_out *bar) { return query_print_bar(arg, bar); }
 
+static int on_vectors(void *arg, const struct event_vectors *events)
+{
+    return query_print_vectors(arg, events);
+}
+
+static struct answer_sink sink_of(struct query_options *o)
+{
+    struct answer_sink sink = { o, on_event, on_count, .bar = on_bar };
+
+    if (o->export != NULL && o->event == NULL) {
+        sink.fields = export_fields(o->export);
+        sink.vectors = export_takes_vectors(o->export) ? on_vectors : NULL;
+    }
+    return sink;
+}
+
 static uint32_t count_gaps(void *gaps, const struct gaps_question *q)
 {
     return gaps_count(gaps, q);
@@ -117,7 +133,7 @@ static sluice_v1_QueryEnd end_of(const struct query_result *result)
 
 int query_local(struct query_options *o)
 {
-    const struct answer_sink sink = { o, on_event, on_count, .bar = on_bar };
+    const struct answer_sink sink = sink_of(o);
     struct answer_from from = { .last = UINT64_MAX, .counts_withdrawn = true, .watch = &o->watch };
     char log[PATH_MAX], error[ANSWER_ERROR_BYTES];
     struct expiry expiry = { 0 };
@@ -178,5 +194,5 @@ int query_local(struct query_options *o)
     if (result.date_doubt != DATE_IS_SURE)
         fprintf(stderr, "sluice: warning: %s\n", dates_warning(result.date_doubt));
     end = end_of(&result);
-    return query_ended(o, &end);
+    return query_ended(o, &end, false);
 }

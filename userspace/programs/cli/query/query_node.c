@@ -25,7 +25,8 @@ struct reading {
     sluice_v1_QueryEnd end;
     struct event_copy quote; /* of the trade that comes next */
     bool begun;
-    int result; /* of take() */
+    bool is_written; /* the node sends a file in place of rows */
+    int result;      /* of take() */
 };
 
 static bool decode(const struct admin_response *r, const pb_msgdesc_t *fields, void *ret)
@@ -95,8 +96,12 @@ static int take(struct reading *reading, const struct admin_response *r)
         return o->request.bar_zone_is_default || begins_a_day(o->bar_zone, bar.time_ns)
                    ? query_print_bar(o, &bar)
                    : -EDOM;
+    case ADMIN_BODY_QUERY_OUTPUT:
+        return reading->is_written ? query_print_piece(r->body, r->body_bytes) : -EBADMSG;
     case ADMIN_BODY_QUERY_END:
-        return decode(r, sluice_v1_QueryEnd_fields, &reading->end) ? 0 : -EBADMSG;
+        if (!decode(r, sluice_v1_QueryEnd_fields, &reading->end))
+            return -EBADMSG;
+        return reading->end.output_error[0] != '\0' ? -ERANGE : 0;
     default:
         return -EBADMSG;
     }
@@ -129,7 +134,9 @@ static int on_response(void *arg, const struct admin_response *response)
 {
     struct reading *r = arg;
 
-    if (!r->begun && r->o->event == NULL)
+    if (!r->begun)
+        r->is_written = response->which == ADMIN_BODY_QUERY_OUTPUT;
+    if (!r->begun && !r->is_written && r->o->event == NULL)
         r->result = query_print_head(r->o);
     r->begun = true;
     if (r->result == 0)
@@ -137,15 +144,15 @@ static int on_response(void *arg, const struct admin_response *response)
     return r->result == 0 ? CLI_OK : CLI_REFUSED; /* query_node() looks at the result */
 }
 
-int query_node(struct query_options *o)
+/* The days of a zone that the user has named are checked here, so such bars come as rows. */
+static bool wants_file(const struct query_options *o)
 {
-    struct reading r = { .o = o };
-    struct admin_request *ask;
-    int rc = read_point(&o->common);
+    return o->export != NULL && o->event == NULL &&
+           (o->bar_zone == NULL || o->request.bar_zone_is_default);
+}
 
-    if (rc != CLI_OK)
-        return rc;
-    ask = cli_alloc(sizeof *ask);
+static void make_request(struct admin_request *ask, const struct query_options *o)
+{
     ask->which = ADMIN_QUERY;
     ask->query = o->request;
     ask->watch = o->watch;
@@ -165,6 +172,21 @@ int query_node(struct query_options *o)
         ask->query.what = sluice_v1_QueryRequest_What_WITHDRAWN_EVENTS;
     if (o->request.quote_age_ms_max > 0)
         ask->query.market = sluice_v1_QueryRequest_Market_WITH_RECENT_QUOTE;
+    ask->query.has_output = wants_file(o);
+    if (ask->query.has_output)
+        query_print_describe(o, &ask->query.output);
+}
+
+int query_node(struct query_options *o)
+{
+    struct reading r = { .o = o };
+    struct admin_request *ask;
+    int rc = read_point(&o->common);
+
+    if (rc != CLI_OK)
+        return rc;
+    ask = cli_alloc(sizeof *ask);
+    make_request(ask, o);
     type_names_from(&o->common);
     rc = cli_answers(&o->common, ask, on_response, &r);
     type_names_from(NULL);
@@ -175,6 +197,10 @@ int query_node(struct query_options *o)
                          "the node's days are not those of the time zone %s: it has another zone "
                          "of that name",
                          o->request.bar_zone);
+    if (r.end.output_error[0] != '\0')
+        return cli_error(CLI_NEGATIVE, "%s", r.end.output_error);
+    if (r.result < 0 && r.result != -EBADMSG && r.is_written)
+        return cli_error(CLI_REFUSED, "the output cannot be written: %s", strerror(-r.result));
     if (r.result < 0)
         return r.result == -EBADMSG ? cli_unreadable()
                                     : cli_error(r.result == -ERANGE ? CLI_NEGATIVE : CLI_REFUSED,
@@ -192,5 +218,5 @@ int query_node(struct query_options *o)
               stderr);
     if (r.end.warning[0] != '\0' && !o->handles_doubt)
         fprintf(stderr, "sluice: warning: %s\n", r.end.warning);
-    return rc == CLI_OK || r.result > 0 ? query_ended(o, &r.end) : rc;
+    return rc == CLI_OK || r.result > 0 ? query_ended(o, &r.end, r.is_written) : rc;
 }

@@ -18,7 +18,30 @@
 #include "event/bar_columns.h"
 #include "event/rows.h"
 
+#define STDOUT_BYTES (64u << 10)
+
+static struct buffer written; /* by the export, during one call */
+
 static int printed(void) { return ferror(stdout) ? -EIO : 0; }
+
+/* Prints what a call of the export has written. e is its result. */
+static int print_written(int e)
+{
+    if (written.bytes > 0 && fwrite(written.data, 1, written.bytes, stdout) < written.bytes)
+        e = e ?: -EIO;
+    written.bytes = 0;
+    return e;
+}
+
+int query_print_piece(const void *data, size_t bytes)
+{
+    for (ssize_t n; bytes > 0; data = (const char *)data + n, bytes -= (size_t)n) {
+        n = write(STDOUT_FILENO, data, bytes);
+        if (n < 0)
+            return -errno;
+    }
+    return 0;
+}
 
 static enum rows_format rows(enum query_format format)
 {
@@ -29,9 +52,9 @@ static enum rows_format rows(enum query_format format)
                                           : ROWS_JSON;
 }
 
-int query_print_open(struct query_options *o)
+static struct export_options options_of(const struct query_options *o)
 {
-    const struct export_options options = {
+    return (struct export_options){
         .format = o->format == QUERY_PARQUET ? EXPORT_PARQUET
                   : o->format == QUERY_ARROW ? EXPORT_ARROW
                                              : EXPORT_TEXT,
@@ -41,6 +64,19 @@ int query_print_open(struct query_options *o)
         .decimals = o->decimals,
         .times = o->times,
     };
+}
+
+void query_print_describe(const struct query_options *o, sluice_v1_QueryOutput *ret)
+{
+    const struct export_options options = options_of(o);
+
+    export_options_write(ret, &options);
+}
+
+int query_print_open(struct query_options *o)
+{
+    static char collected[STDOUT_BYTES];
+    const struct export_options options = options_of(o);
     char error[EXPORT_ERROR_BYTES];
 
     if (o->format == QUERY_TABLE || o->format == QUERY_CHART)
@@ -52,7 +88,9 @@ int query_print_open(struct query_options *o)
         return cli_usage(
             "this format is binary: send it to a file or a program, as with > events.%s",
             o->format == QUERY_PARQUET ? "parquet" : "arrows");
-    return export_open(&o->export, &options, &o->request, stdout, error) < 0
+    if (!isatty(STDOUT_FILENO))
+        setvbuf(stdout, collected, _IOFBF, sizeof collected);
+    return export_open(&o->export, &options, &o->request, &written, error) < 0
                ? cli_usage("%s", error)
                : CLI_OK;
 }
@@ -83,11 +121,16 @@ int query_print_event(const struct query_options *o, const struct event_out *eve
     int e;
 
     if (o->export != NULL)
-        return export_event(o->export, event, type_name);
+        return print_written(export_event(o->export, event, type_name));
     if (o->format == QUERY_CHART)
         return query_chart_add_stored(event->event, event->event_bytes);
     e = line_event(event, type_name);
     return e < 0 ? e : printed();
+}
+
+int query_print_vectors(const struct query_options *o, const struct event_vectors *events)
+{
+    return print_written(export_vectors(o->export, events));
 }
 
 int query_print_count(const struct query_options *o, const sluice_v1_QueryCount *count,
@@ -98,7 +141,7 @@ int query_print_count(const struct query_options *o, const sluice_v1_QueryCount 
     const char *group;
 
     if (o->export != NULL)
-        return export_count(o->export, count, type_name);
+        return print_written(export_count(o->export, count, type_name));
     if (rows_group_name(what) == NULL) {
         printf("%" PRIu64 "\n", count->events);
         return printed();
@@ -146,7 +189,7 @@ int query_print_bar(const struct query_options *o, const struct bar_out *bar)
     if (o->format == QUERY_CHART)
         return bar->has_open_close ? query_chart_add(bar) : 0;
     if (o->export != NULL)
-        return export_bar(o->export, bar);
+        return print_written(export_bar(o->export, bar));
     line_bar(o, bar);
     return printed();
 }
@@ -155,5 +198,11 @@ int query_print_head(const struct query_options *o)
 {
     if (o->request.what == sluice_v1_QueryRequest_What_BARS && o->format == QUERY_TABLE)
         line_bar(o, NULL);
-    return o->export != NULL ? export_begin(o->export) : 0;
+    return o->export != NULL ? print_written(export_begin(o->export)) : 0;
+}
+
+int query_print_end(const struct query_options *o, const sluice_v1_QueryEnd *end)
+{
+    export_note_end(o->export, end);
+    return print_written(export_end(o->export, !end->late && !end->full));
 }

@@ -7,12 +7,15 @@
 #include <pb_encode.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/format_rest.h"
 #include "config/settings/settings.h"
 #include "net/port.h"
+
+#define LENT_BYTES_MIN (64u << 10) /* less is copied, and sent with the responses after it */
 
 int connection_open(struct admin_connection **ret, int fd, uid_t uid, uint64_t now_ns)
 {
@@ -55,12 +58,30 @@ uint8_t *admin_reserve(struct admin_connection *c, size_t *ret_cap)
 {
     assert(c->out_at <= c->out_bytes && c->out_bytes <= ADMIN_OUT_BYTES);
     if (c->out_at > 0) {
-        memmove(c->out, c->out + c->out_at, connection_pending(c));
+        memmove(c->out, c->out + c->out_at, c->out_bytes - c->out_at);
         c->out_bytes -= c->out_at;
         c->out_at = 0;
     }
+    if (c->lent_bytes > 0) {
+        connection_commit(c, c->lent_bytes);
+        memcpy(c->out + c->out_bytes - c->lent_bytes, c->lent, c->lent_bytes);
+        c->lent_bytes = 0;
+    }
     *ret_cap = ADMIN_OUT_BYTES - c->out_bytes;
     return c->out + c->out_bytes;
+}
+
+void connection_lend(struct admin_connection *c, const uint8_t *data, size_t bytes)
+{
+    size_t unused;
+
+    _Static_assert(ADMIN_LENT_BYTES_MAX + (64u << 10) <= ADMIN_RESPONSE_BYTES_MAX,
+                   "more can follow");
+    assert(c->lent_bytes == 0 && bytes <= ADMIN_LENT_BYTES_MAX);
+    c->lent = data;
+    c->lent_bytes = bytes;
+    if (bytes < LENT_BYTES_MIN)
+        (void)admin_reserve(c, &unused);
 }
 
 void connection_fail(struct admin_connection *c, int code, bool fatal, const char *format, ...)
@@ -390,19 +411,26 @@ void connection_read(struct admin_connection *c)
 
 void connection_flush(struct admin_connection *c, uint64_t now_ns)
 {
-    struct iovec iov = { c->out + c->out_at, connection_pending(c) };
+    const size_t own = c->out_bytes - c->out_at;
+    struct iovec iov[] = { { c->out + c->out_at, own },
+                           { (void *)(uintptr_t)c->lent, c->lent_bytes } };
     ssize_t n;
 
-    if (iov.iov_len == 0 || c->broken)
+    if (connection_pending(c) == 0 || c->broken)
         return;
     if (c->tls != NULL)
-        n = tls_writev(c->tls, &iov, 1);
+        n = tls_writev(c->tls, &iov[own == 0], 1);
     else
-        n = send(c->fd, iov.iov_base, iov.iov_len, MSG_DONTWAIT | MSG_NOSIGNAL);
+        n = sendmsg(c->fd, &(struct msghdr){ .msg_iov = iov, .msg_iovlen = 2 },
+                    MSG_DONTWAIT | MSG_NOSIGNAL);
     if (n < 0 && c->tls == NULL)
         n = -errno;
     if (n > 0) {
-        c->out_at += (size_t)n;
+        c->out_at += MIN((size_t)n, own);
+        if ((size_t)n > own) {
+            c->lent += (size_t)n - own;
+            c->lent_bytes -= (size_t)n - own;
+        }
         c->since_ns = now_ns;
     } else if (n != -EAGAIN && n != -EINTR) {
         c->broken = true;

@@ -72,6 +72,8 @@ struct admin_connection {
     bool broken;       /* close now */
     bool looked;       /* over TLS: at its first byte */
     size_t in_bytes, out_at, out_bytes; /* out: [out_at, out_bytes) is not sent yet */
+    const uint8_t *lent;                /* of connection_lend(): these bytes follow `out` */
+    size_t lent_bytes;
     struct admin_tail tail;
     struct admin_tap tap;
     struct admin_operation *operation; /* the operation that it waits for; NULL: none */
@@ -111,13 +113,13 @@ void connection_close(struct admin_connection *c);
 
 static inline size_t connection_pending(const struct admin_connection *c)
 {
-    return c->out_bytes - c->out_at;
+    return c->out_bytes - c->out_at + c->lent_bytes;
 }
 
 /* Is there room for the answer of another piece of work? */
 static inline bool connection_has_room(const struct admin_connection *c)
 {
-    return connection_pending(c) < ADMIN_OUT_HIGH_BYTES;
+    return c->lent_bytes == 0 && connection_pending(c) < ADMIN_OUT_HIGH_BYTES;
 }
 
 /* Is the client known? */
@@ -178,6 +180,11 @@ static inline void connection_commit(struct admin_connection *c, size_t bytes)
     c->out_bytes += bytes;
     assert(c->out_bytes <= ADMIN_OUT_BYTES);
 }
+
+#define ADMIN_LENT_BYTES_MAX (512u * 1024u)
+/* Appends output without a copy, while there is room. The caller keeps the bytes until there is
+ * room again, or until it calls admin_reserve(), which copies the rest of them. */
+void connection_lend(struct admin_connection *c, const uint8_t *data, size_t bytes);
 
 /* The handlers of the requests that the server answers itself. */
 #define ADMIN_HANDLER(name, number, member, message, handler, ...)                                 \

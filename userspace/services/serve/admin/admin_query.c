@@ -1,10 +1,11 @@
 /*
  * admin_query.c - queries of admin connections, in slices (query/answer/live.h): a task fills a
- * buffer with responses. While that buffer is sent, the next task fills a second one.
+ * buffer, while the one before is sent (relay.h). The buffer has responses, or the bytes of a file if
+ * the request has `output`. The server then sends those as the bodies of responses.
  *
  * Thread:  the server's, and a task for each slice. While that runs, the server only touches
- *          `ready` and the progress.
- * Memory:  two buffers of SLICE_BYTES for each query; for counts and bars as much as they need,
+ *          its side of the relay and the progress.
+ * Memory:  two buffers for each query, and that of an export. Counts take as much as they need,
  *          which QUERY_GROUPS_MAX limits.
  */
 #include "serve/admin/admin_connection.h"
@@ -13,15 +14,18 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/socket.h>
 
 #include "base/clock.h"
 #include "base/job/pool.h"
-#include "base/output/buffer.h"
 #include "base/thread/step_back.h"
 #include "event/bar_columns.h"
 #include "query/engine/keep_up.h"
+#include "serve/relay.h"
+#include "table/export/export.h"
 
-#define SLICE_BYTES     (512u * 1024u)
+#define FULL_BYTES      (384u << 10)
+#define SOCKET_BYTES    (1 << 20) /* for a file; the kernel may allow less */
 #define PROGRESS_MS_MIN 10u
 #define FRAME_MAX       (UINT16_MAX + ADMIN_EVENT_EXTRA + 64u) /* with an event */
 #define OUT_BYTES_MAX   (256u << 20)
@@ -30,9 +34,10 @@ struct admin_query {
     struct task task; /* first: this is what task.h frees */
     const struct admin_source *source;
     struct live_query query;
-    struct buffer out;   /* the slice fills it */
-    struct buffer ready; /* of the slice before; it is sent from `at` on */
-    size_t at;
+    struct relay relay;
+    struct export *export;                       /* NULL: each row is a response */
+    bool has_head;                               /* the export has begun its file */
+    const char *(*type_name)(unsigned type);     /* on the slice's thread */
     uint64_t progress_every_ns, progress_due_ns; /* 0: the client wants no QueryProgress */
 };
 
@@ -41,7 +46,9 @@ struct admin_query {
 /* Makes room for so many more bytes. */
 static int reserve(struct admin_query *q, size_t bytes)
 {
-    return q->out.bytes + bytes < OUT_BYTES_MAX && buffer_room(&q->out, bytes) ? 0 : -ENOMEM;
+    struct buffer *out = &q->relay.rows;
+
+    return out->bytes + bytes < OUT_BYTES_MAX && buffer_room(out, bytes) ? 0 : -ENOMEM;
 }
 
 static int put_event(struct admin_query *q, const struct event_out *event)
@@ -52,14 +59,16 @@ static int put_event(struct admin_query *q, const struct event_out *event)
                              .epoch = event->epoch,
                              .time_ns = event->time_ns,
                              .enrichment_bytes = event->enrichment_bytes };
-    uint8_t *to;
-    int64_t n = admin_response_event(q->out.data + q->out.bytes, q->out.room - q->out.bytes,
-                                     q->query.is_get, &e, &to);
+    struct buffer *out = &q->relay.rows;
+    uint8_t *to = NULL;
+    const int64_t n = reserve(q, FRAME_MAX)
+                          ?: admin_response_event(out->data + out->bytes, out->room - out->bytes,
+                                                  q->query.is_get, &e, &to);
 
     if (n < 0)
         return (int)n;
     event_out_write(event, to);
-    q->out.bytes += (size_t)n;
+    out->bytes += (size_t)n;
     return 0;
 }
 
@@ -68,19 +77,19 @@ static int on_event(void *arg, const struct event_out *event)
     struct admin_query *q = arg;
     const int e = (event->quote != NULL ? put_event(q, event->quote) : 0) ?: put_event(q, event);
 
-    return e < 0 ? e : q->out.room - q->out.bytes < 2 * FRAME_MAX;
+    return e ?: relay_pass(&q->relay);
 }
 
 static int put(struct admin_query *q, enum admin_response_body which, const pb_msgdesc_t *fields,
                const void *message)
 {
+    struct buffer *out = &q->relay.rows;
     int e = budget_check(0) ?: reserve(q, FRAME_MAX);
-    int64_t n = e == 0
-                    ? admin_response_encode(q->out.data + q->out.bytes, q->out.room - q->out.bytes,
-                                            false, which, fields, message)
-                    : e;
+    int64_t n = e == 0 ? admin_response_encode(out->data + out->bytes, out->room - out->bytes,
+                                               false, which, fields, message)
+                       : e;
 
-    q->out.bytes += n > 0 ? (size_t)n : 0;
+    out->bytes += n > 0 ? (size_t)n : 0;
     return n < 0 ? (int)n : 0;
 }
 
@@ -95,6 +104,72 @@ static int on_bar(void *arg, const struct bar_out *bar)
 
     bar_to_message(&message, bar);
     return put(arg, ADMIN_BODY_QUERY_BAR, sluice_v1_QueryBar_fields, &message);
+}
+
+/* A file begins only with its first row or its end, so that a refused query writes nothing. */
+static int begin_file(struct admin_query *q)
+{
+    const bool has_head = q->has_head;
+
+    q->has_head = true;
+    return has_head ? 0 : export_begin(q->export);
+}
+
+static int write_event(void *arg, const struct event_out *event)
+{
+    struct admin_query *q = arg;
+
+    return begin_file(q) ?: export_event(q->export, event, q->type_name) ?: relay_pass(&q->relay);
+}
+
+static int write_vectors(void *arg, const struct event_vectors *events)
+{
+    struct admin_query *q = arg;
+
+    return begin_file(q) ?: export_vectors(q->export, events) ?: relay_pass(&q->relay);
+}
+
+static int write_count(void *arg, const sluice_v1_QueryCount *count)
+{
+    struct admin_query *q = arg;
+
+    return budget_check(0) ?: begin_file(q) ?: export_count(q->export, count, q->type_name);
+}
+
+static int write_bar(void *arg, const struct bar_out *bar)
+{
+    struct admin_query *q = arg;
+
+    return budget_check(0) ?: begin_file(q) ?: export_bar(q->export, bar);
+}
+
+/* After the last slice. An answer that finish() refuses leaves its file without an end. */
+static void end_file(struct admin_query *q)
+{
+    struct live_query *query = &q->query;
+    sluice_v1_QueryEnd *end = &query->end;
+
+    _Static_assert(sizeof end->output_error == EXPORT_ERROR_BYTES, "the sentence fits");
+    snprintf(end->output_error, sizeof end->output_error, "%s", export_error(q->export));
+    end->rounded = export_rounded(q->export);
+    if (query->result < 0 || query->is_unconfirmed)
+        return;
+    export_note_end(q->export, end);
+    query->result = begin_file(q) ?: export_end(q->export, !end->late && !end->full);
+}
+
+static struct answer_sink sink_of(struct admin_query *q)
+{
+    if (q->export == NULL)
+        return (struct answer_sink){ q, on_event, on_count, on_bar, .on_cold = task_goes_cold };
+    q->type_name = q->source->log.type_names(q->source->log.arg);
+    return (struct answer_sink){ q,
+                                 write_event,
+                                 write_count,
+                                 write_bar,
+                                 task_goes_cold,
+                                 export_fields(q->export),
+                                 export_takes_vectors(q->export) ? write_vectors : NULL };
 }
 
 /* A replay may read the whole log, so it gets the lowest priority. Such a thread must not wait for
@@ -115,8 +190,11 @@ static void step_back_for_replay(struct admin_query *q, const struct answer_sink
 
 static void make_slice(struct admin_query *q)
 {
-    const struct answer_sink sink = { q, on_event, on_count, on_bar, .on_cold = task_goes_cold };
+    const struct answer_sink sink = sink_of(q);
 
+    /* The cursor is checked after the first slice. A replay must share no lock with the server. */
+    relay_begin_slice(&q->relay,
+                      q->export != NULL && q->query.has_begun && !q->query.request.log_order);
     if (q->query.request.log_order)
         step_back_for_replay(q, &sink);
     else if (!q->query.is_get)
@@ -129,12 +207,15 @@ static void make_slice(struct admin_query *q)
         q->query.end.lag_ns = q->source->lag_ns(q->source->arg);
     if (!q->query.more)
         q->query.end.gaps = live_query_gaps(&q->query);
+    if (!q->query.more && q->export != NULL)
+        end_file(q);
 }
 
 static void slice_run(struct task *t)
 {
     struct admin_query *q = (struct admin_query *)t;
-    const uint64_t bytes = live_query_bytes(&q->query);
+    const uint64_t bytes =
+        live_query_bytes(&q->query) + (q->export != NULL ? export_memory_bytes(q->export) : 0);
 
     if (task_reserve(t, live_query_user(&q->query), bytes) == 0)
         make_slice(q);
@@ -149,32 +230,49 @@ static void query_free(struct task *t)
     struct admin_query *q = (struct admin_query *)t;
 
     live_query_fini(&q->query);
-    buffer_fini(&q->out);
-    buffer_fini(&q->ready);
+    export_close(q->export);
+    relay_fini(&q->relay);
     free(q);
 }
 
 /* --- the server's thread ---------------------------------------------------------------------- */
+
+static void open_export(struct admin_connection *c)
+{
+    struct admin_query *q = c->query;
+    sluice_v1_QueryRequest *request = &q->query.request;
+    char error[EXPORT_ERROR_BYTES] = "this version does not know that output";
+    struct export_options options;
+    const int bytes = SOCKET_BYTES;
+    const int e = export_options_read(&options, &request->output)
+                      ?: export_open(&q->export, &options, request, &q->relay.rows, error);
+
+    if (e < 0) {
+        connection_fail(c, -e, false, "%s", error);
+        query_leave(c);
+    } else if (c->tls == NULL) { /* TCP adjusts its buffer itself */
+        (void)setsockopt(c->fd, SOL_SOCKET, SO_SNDBUF, &bytes, sizeof bytes);
+    }
+}
 
 void query_begin(struct admin_answerer *a, struct admin_connection *c,
                  const sluice_v1_QueryRequest *request)
 {
     struct admin_query *q = calloc(1, sizeof *q);
 
-    if (q == NULL || buffer_room(&q->out, SLICE_BYTES - 1) == NULL ||
-        buffer_room(&q->ready, SLICE_BYTES - 1) == NULL) {
-        if (q != NULL)
-            query_free(&q->task);
+    if (q == NULL) {
         connection_fail(c, ENOMEM, false, "no memory for the query");
         return;
     }
     q->task = (struct task){ .all = &a->tasks, .run = slice_run, .free = query_free };
+    q->relay = (struct relay){ .task = &q->task, .full_bytes = FULL_BYTES };
     q->source = &a->source;
     q->query.request = *request;
     if (request->what == ADMIN_QUERY_WHAT_MARKET ||
         request->what == sluice_v1_QueryRequest_What_WITHDRAWN_EVENTS)
         q->query.request.what = sluice_v1_QueryRequest_What_EVENTS;
-    if (request->what == sluice_v1_QueryRequest_What_BARS_OF_MONTHS ||
+    if (request->what == sluice_v1_QueryRequest_What_BARS_WITH_OPTIONS ||
+        request->what == sluice_v1_QueryRequest_What_BARS_OF_MONTHS ||
         request->what == sluice_v1_QueryRequest_What_BARS_WITH_STORED)
         q->query.request.what = sluice_v1_QueryRequest_What_BARS;
     if (request->market == sluice_v1_QueryRequest_Market_WITH_RECENT_QUOTE)
@@ -188,6 +286,8 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
     }
     q->query.more = true;
     c->query = q;
+    if (request->has_output)
+        open_export(c);
 }
 
 void query_take_watch_list(struct admin_connection *c, struct watch_list *watch)
@@ -213,8 +313,9 @@ bool query_runnable(const struct admin_connection *c)
 {
     const struct admin_query *q = c->query;
 
-    return q->at < q->ready.bytes || (!task_runs(&q->task) && (q->out.bytes > 0 || !q->query.more ||
-                                                               task_may_start(&q->task)));
+    return relay_is_busy(&q->relay) ||
+           (!task_runs(&q->task) &&
+            (q->relay.rows.bytes > 0 || !q->query.more || task_may_start(&q->task)));
 }
 
 static void finish(struct admin_connection *c)
@@ -224,7 +325,7 @@ static void finish(struct admin_connection *c)
     live_query_check_after(q, &c->query->source->log); /* an empty slice may not be turned over */
     if (q->end.warning[0] == '\0')
         snprintf(q->end.warning, sizeof q->end.warning, "%s", dates_warning(q->date_doubt));
-    if (q->result < 0)
+    if (q->result < 0 && q->end.output_error[0] == '\0')
         connection_fail(c, q->result == BUDGET_SHORT ? EAGAIN : -q->result, false, "%s",
                         q->error[0] != '\0' ? q->error : strerror(-q->result));
     else if (q->is_unconfirmed)
@@ -232,16 +333,6 @@ static void finish(struct admin_connection *c)
     else if (!q->is_get)
         connection_reply(c, true, ADMIN_BODY_QUERY_END, sluice_v1_QueryEnd_fields, &q->end);
     query_leave(c);
-}
-
-/* Makes the output of the slice that has ended ready, and gives the next slice the other buffer. */
-static void turn_over(struct admin_query *q)
-{
-    const struct buffer sent = q->ready;
-
-    q->ready = q->out;
-    q->out = sent;
-    q->at = q->out.bytes = 0;
 }
 
 static void begin_slice(struct admin_query *q)
@@ -260,7 +351,7 @@ uint64_t query_progress_due_ns(const struct admin_connection *c)
     const struct admin_query *q = c->query;
 
     if (q == NULL || q->progress_every_ns == 0 || c->closing || !connection_has_room(c) ||
-        q->at < q->ready.bytes)
+        relay_left(&q->relay) > 0)
         return UINT64_MAX;
     return q->progress_due_ns;
 }
@@ -276,31 +367,43 @@ static void send_progress(struct admin_connection *c, uint64_t now_ns)
     q->progress_due_ns = now_ns + q->progress_every_ns;
 }
 
+static void send_piece(struct admin_connection *c)
+{
+    const uint8_t *piece = NULL;
+    const size_t bytes = relay_take(&c->query->relay, ADMIN_LENT_BYTES_MAX, &piece);
+    size_t cap;
+
+    if (bytes > 0 && c->query->export != NULL) {
+        uint8_t *to = admin_reserve(c, &cap);
+        const int64_t head =
+            admin_response_begin(to, cap, NULL, 0, false, ADMIN_BODY_QUERY_OUTPUT, bytes);
+
+        assert(head > 0);
+        connection_commit(c, (size_t)head);
+    }
+    connection_lend(c, piece, bytes);
+}
+
+/* The connection has room, so it has no lent piece. */
 int query_work(struct admin_connection *c, uint64_t now_ns)
 {
     struct admin_query *q = c->query;
-    size_t cap, n;
-    uint8_t *to;
 
     if (query_progress_due_ns(c) <= now_ns)
         send_progress(c, now_ns);
     if (!query_runnable(c))
         return 0;
-    if (q->at == q->ready.bytes) {
+    relay_release(&q->relay);
+    if (relay_is_idle(&q->relay)) {
         live_query_check_after(&q->query, &q->source->log);
-        turn_over(q);
+        relay_turn_over(&q->relay);
         begin_slice(q);
     }
-    if (q->at < q->ready.bytes) {
-        to = admin_reserve(c, &cap);
-        n = q->ready.bytes - q->at < cap ? q->ready.bytes - q->at : cap;
-        memcpy(to, q->ready.data + q->at, n);
-        connection_commit(c, n);
-        q->at += n;
-        if (q->at < q->ready.bytes || !connection_has_room(c))
-            return 1; /* else the end goes along */
-    }
-    if (!task_runs(&q->task) && q->out.bytes == 0 && !q->query.more)
+    send_piece(c);
+    if (!connection_has_room(c))
+        return 1; /* else the end goes along */
+    relay_release(&q->relay);
+    if (relay_is_idle(&q->relay) && q->relay.rows.bytes == 0 && !q->query.more)
         finish(c);
     return 1;
 }

@@ -22,6 +22,7 @@
 #include "query/follow/position.h"
 
 #define SENTENCE_BYTES 640u
+#define LENT_BYTES_MIN (64u << 10) /* a smaller piece is copied, and sent with its neighbours */
 
 int http_connection_open(struct http_connection **ret, int fd, struct tls *tls, const void *bytes,
                          size_t n, uint64_t now_ns)
@@ -65,12 +66,27 @@ static size_t pending(const struct http_connection *c) { return c->out.bytes - c
 
 static bool has_output(const struct http_connection *c)
 {
-    return pending(c) > 0 || output_waits(&c->output, c->tls);
+    return pending(c) > 0 || c->lent != NULL || output_waits(&c->output, c->tls);
+}
+
+static void put(struct http_connection *c, const void *data, size_t bytes);
+
+/* Copies what is left of the lent piece, so that more output can follow it. */
+static void end_loan(struct http_connection *c)
+{
+    const char *rest = c->lent + c->lent_at;
+
+    c->lent = NULL;
+    put(c, rest, c->lent_bytes - c->lent_at);
+    if (c->is_chunked)
+        put(c, HTTP_CHUNK_END, strlen(HTTP_CHUNK_END));
 }
 
 /* Makes room for so many more bytes. */
 static char *reserve(struct http_connection *c, size_t bytes)
 {
+    if (c->lent != NULL)
+        end_loan(c);
     if (c->broken)
         return NULL;
     if (c->out_at > 0) {
@@ -207,18 +223,29 @@ void http_put_head(struct http_connection *c, const char *type, uint32_t gaps)
         c->is_ended = true;
 }
 
-void http_put(struct http_connection *c, const void *data, size_t bytes)
+void http_lend(struct http_connection *c, const void *data, size_t bytes)
 {
     char head[HTTP_CHUNK_HEAD_BYTES + 1];
 
     assert(bytes < 1u << 20);
     if (bytes == 0 || c->is_head)
         return;
+    if (c->lent != NULL)
+        end_loan(c);
     if (c->is_chunked)
         put(c, head, http_chunk_head(head, (uint32_t)bytes));
-    put(c, data, bytes);
-    if (c->is_chunked)
-        put(c, HTTP_CHUNK_END, strlen(HTTP_CHUNK_END));
+    c->lent = data;
+    c->lent_at = 0;
+    c->lent_bytes = bytes;
+    if (bytes < LENT_BYTES_MIN)
+        end_loan(c);
+}
+
+void http_put(struct http_connection *c, const void *data, size_t bytes)
+{
+    http_lend(c, data, bytes);
+    if (c->lent != NULL)
+        end_loan(c);
 }
 
 void http_end(struct http_connection *c)
@@ -241,9 +268,15 @@ static void send_some(struct http_connection *c, uint64_t now_ns)
     if (c->broken)
         return;
     n = output_send(&c->output, c->fd, c->tls, c->out.at, &c->out_at, c->out.bytes);
+    if (n > 0)
+        c->since_ns = now_ns;
+    if (n >= 0 && pending(c) == 0 && c->lent != NULL)
+        n = output_send(&c->output, c->fd, c->tls, c->lent, &c->lent_at, c->lent_bytes);
     c->broken = n < 0;
     if (n > 0)
         c->since_ns = now_ns;
+    if (c->lent != NULL && c->lent_at == c->lent_bytes)
+        end_loan(c);
 }
 
 /* --- input ------------------------------------------------------------------------------------ */
@@ -464,8 +497,8 @@ static bool is_late(const struct http_connection *c, uint64_t now_ns)
 
 bool http_connection_is_due(const struct http_connection *c, uint64_t now_ns)
 {
-    return c->stream != NULL && !c->is_ended && !c->broken && pending(c) < HTTP_OUT_HIGH_BYTES &&
-           c->stream->kind->is_due(c->stream, now_ns);
+    return c->stream != NULL && !c->is_ended && !c->broken && c->lent == NULL &&
+           pending(c) < HTTP_OUT_HIGH_BYTES && c->stream->kind->is_due(c->stream, now_ns);
 }
 
 bool http_connection_work(struct http_connection *c, uint64_t now_ns)

@@ -86,6 +86,8 @@ struct http_connection {
     size_t in_bytes;
     struct buffer out; /* it is sent from out_at on */
     size_t out_at;
+    const char *lent; /* of http_lend(): these bytes follow `out` */
+    size_t lent_at, lent_bytes;
     char in[HTTP_HEAD_BYTES_MAX + 1];
     struct output output;
 };
@@ -136,6 +138,8 @@ void http_begin(struct http_connection *c, struct http_stream *s);
 void http_put_head(struct http_connection *c, const char *type, uint32_t gaps);
 /* A piece of the body; nothing if it is empty. */
 void http_put(struct http_connection *c, const void *data, size_t bytes);
+/* The same without a copy. The stream keeps the piece until its work() is called again. */
+void http_lend(struct http_connection *c, const void *data, size_t bytes);
 /* The body is complete. */
 void http_end(struct http_connection *c);
 /* The body cannot be completed. The connection is reset once all of it so far was sent. */

@@ -1,6 +1,6 @@
 /*
  * query_answer.c - writes a query's answer as the body of an HTTP response, in slices
- * (query/answer/live.h). A task fills a buffer with rows. While they are sent, the next task runs.
+ * (query/answer/live.h). A task fills a buffer with rows, while the one before is sent (relay.h).
  *
  *   JSON      {"events":[ rows ],"next":"1-42-7","complete":true,"lagMs":0,"lastIndex":42}
  *   NDJSON    rows
@@ -19,9 +19,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
-#include "base/output/byte_range.h"
 #include "base/clock.h"
 #include "base/json/json_make.h"
 #include "base/text.h"
@@ -31,8 +29,9 @@
 #include "query/market/market.h"
 #include "query/engine/keep_up.h"
 #include "serve/http/audit_answer.h"
+#include "serve/relay.h"
 
-#define SLICE_BYTES (256u << 10) /* a slice ends with the row that exceeds it */
+#define FULL_BYTES  (256u << 10)
 #define PIECE_BYTES (768u << 10)
 
 #define TYPE_PARQUET "application/vnd.apache.parquet"
@@ -46,13 +45,9 @@ struct query_stream {
     struct live_query query;
     struct unreplaced_periods periods;
     struct export *export;
-    FILE *out; /* appends to `rows` */
-    struct buffer rows;
-    bool has_slice; /* `rows` is for the server, once the task has ended */
-    /* While a task runs, the server only uses these two: the slice before, and how much is sent. */
-    struct buffer ready;
-    size_t ready_at;
-    uint64_t sent;                           /* rows */
+    struct relay relay;
+    bool has_slice; /* its last rows are for the server, once the task has ended */
+    uint64_t sent;  /* rows */
     const char *(*type_name)(unsigned type); /* on the slice's thread */
     char doubt[256];                         /* why the answer's book is doubtful, or "" */
     uint64_t lag_ns;                         /* of this node, before the query began */
@@ -66,14 +61,6 @@ static struct query_stream *of(const struct http_stream *s)
 }
 
 /* --- a slice's thread ------------------------------------------------------------------------- */
-
-static ssize_t append_rows(void *arg, const char *data, size_t bytes)
-{
-    struct buffer *rows = arg;
-    const struct byte_sink sink = byte_sink_memory(rows);
-
-    return sink.write(sink.arg, data, bytes, rows->bytes) < 0 ? 0 : (ssize_t)bytes;
-}
 
 static bool ends_early(const struct query_stream *q)
 {
@@ -99,31 +86,31 @@ static void pass_hole(struct query_stream *q)
         q->query.result = 0;
 }
 
-/* Separates the rows of a JSON array. */
-static void begin_row(struct query_stream *q)
-{
-    if (q->output.format == FORMAT_JSON && q->sent > 0)
-        fputc(',', q->out);
-    q->sent++;
-}
-
 static int on_event(void *arg, const struct event_out *event)
 {
     struct query_stream *q = arg;
     int e;
 
-    begin_row(q);
+    q->sent++;
     if (q->query.request.market == sluice_v1_QueryRequest_Market_BOOK)
         book_read_doubt(event, q->doubt, sizeof q->doubt);
     e = export_event(q->export, event, q->type_name);
-    return e < 0 ? e : q->rows.bytes >= SLICE_BYTES;
+    return e ?: relay_pass(&q->relay);
+}
+
+static int on_vectors(void *arg, const struct event_vectors *events)
+{
+    struct query_stream *q = arg;
+
+    q->sent += events->rows;
+    return export_vectors(q->export, events) ?: relay_pass(&q->relay);
 }
 
 static int on_count(void *arg, const sluice_v1_QueryCount *count)
 {
     struct query_stream *q = arg;
 
-    begin_row(q);
+    q->sent++;
     return budget_check(0) ?: export_count(q->export, count, q->type_name);
 }
 
@@ -131,7 +118,7 @@ static int on_bar(void *arg, const struct bar_out *bar)
 {
     struct query_stream *q = arg;
 
-    begin_row(q);
+    q->sent++;
     return budget_check(0) ?: export_bar(q->export, bar);
 }
 
@@ -182,7 +169,13 @@ static int find_event(struct query_stream *q)
 
 static void make_slice(struct query_stream *q)
 {
-    const struct answer_sink sink = { q, on_event, on_count, on_bar, .on_cold = task_goes_cold };
+    const struct answer_sink sink = { q,
+                                      on_event,
+                                      on_count,
+                                      on_bar,
+                                      task_goes_cold,
+                                      export_fields(q->export),
+                                      export_takes_vectors(q->export) ? on_vectors : NULL };
     const struct admin_source *ask = q->source;
     int e;
 
@@ -192,6 +185,7 @@ static void make_slice(struct query_stream *q)
     }
     if (q->query.is_get && q->query.get.awaited == 0 && find_event(q) < 0)
         return;
+    relay_begin_slice(&q->relay, q->begun); /* the first slice decides about the headers */
     e = q->begun ? 0 : export_begin(q->export);
     q->type_name = ask->log.type_names(ask->log.arg);
     q->query.gaps = ask->gaps;
@@ -209,7 +203,7 @@ static void make_slice(struct query_stream *q)
         export_note_end(q->export, &q->query.end);
         e = export_end(q->export, is_complete(q));
     }
-    if (e < 0 || fflush(q->out) != 0 || ferror(q->out))
+    if (e < 0)
         q->query.result = -ENOMEM;
     if (export_error(q->export)[0] != '\0')
         snprintf(q->query.error, sizeof q->query.error, "%s", export_error(q->export));
@@ -234,10 +228,7 @@ static void slice_free(struct task *t)
 
     live_query_fini(&q->query);
     export_close(q->export);
-    if (q->out != NULL)
-        fclose(q->out);
-    free(q->rows.data);
-    free(q->ready.data);
+    relay_fini(&q->relay);
     free(q);
 }
 
@@ -491,25 +482,17 @@ static bool wants_task(const struct query_stream *q)
     return !q->has_slice && (!q->begun || (q->query.result == 0 && q->query.more));
 }
 
-/* Takes the rows of the slice that has ended, and gives the next slice the other buffer. */
-static void turn_over(struct query_stream *q)
-{
-    const struct buffer sent = { .data = q->ready.data, .room = q->ready.room };
-
-    q->ready = q->rows;
-    q->rows = sent;
-    q->ready_at = 0;
-    q->has_slice = false;
-}
-
 static void query_work(struct http_stream *s, struct http_connection *c, uint64_t now_ns)
 {
     struct query_stream *q = of(s);
-    size_t n;
+    const uint8_t *piece = NULL;
+    size_t bytes;
 
     (void)now_ns;
-    if (q->has_slice && q->ready_at == q->ready.bytes && !task_runs(&q->task)) {
-        turn_over(q);
+    relay_release(&q->relay);
+    if (q->has_slice && relay_is_idle(&q->relay)) {
+        relay_turn_over(&q->relay);
+        q->has_slice = false;
         if (!q->begun && !begin(q, c))
             return;
     }
@@ -524,11 +507,9 @@ static void query_work(struct http_stream *s, struct http_connection *c, uint64_
             q->query.result = e;
         q->has_slice = e == 0;
     }
-    n = MIN(q->ready.bytes - q->ready_at, PIECE_BYTES);
-    if (n > 0)
-        http_put(c, q->ready.data + q->ready_at, n);
-    q->ready_at += n;
-    if (q->ready_at < q->ready.bytes || q->has_slice || wants_task(q))
+    bytes = relay_take(&q->relay, PIECE_BYTES, &piece);
+    http_lend(c, piece, bytes);
+    if (relay_left(&q->relay) > 0 || q->has_slice || wants_task(q))
         return;
     if (q->query.result < 0)
         http_abort(c);
@@ -541,7 +522,7 @@ static bool query_is_due(const struct http_stream *s, uint64_t now_ns)
     const struct query_stream *q = of(s);
 
     (void)now_ns;
-    return q->ready_at < q->ready.bytes ||
+    return relay_is_busy(&q->relay) ||
            (q->has_slice ? !task_runs(&q->task) : task_may_start(&q->task));
 }
 
@@ -577,6 +558,7 @@ static struct export_options export_options_of(const struct http_output *o)
         .has_decimals = o->has_decimals,
         .decimals = o->decimals,
         .times = o->times,
+        .is_array = o->format == FORMAT_JSON,
     };
 }
 
@@ -584,18 +566,16 @@ static struct export_options export_options_of(const struct http_output *o)
 static void begin_stream(struct http_answerer *a, struct http_connection *c, struct query_stream *q)
 {
     const struct export_options options = export_options_of(&q->output);
-    char error[EXPORT_ERROR_BYTES] = "no memory for the query";
-    int e = -ENOMEM;
+    char error[EXPORT_ERROR_BYTES];
+    const int e = export_open(&q->export, &options, &q->query.request, &q->relay.rows, error);
 
-    q->out = fopencookie(&q->rows, "w", (cookie_io_functions_t){ .write = append_rows });
-    if (q->out != NULL)
-        e = export_open(&q->export, &options, &q->query.request, q->out, error);
     if (e < 0) {
         http_refuse(c, e == -EINVAL ? 400 : 503, "%s", error);
         slice_free(&q->task);
         return;
     }
     q->task = (struct task){ .all = &a->tasks, .run = slice_run, .free = slice_free };
+    q->relay = (struct relay){ .task = &q->task, .full_bytes = FULL_BYTES };
     q->stream.kind = &query_kind;
     q->lag_ns = UINT64_MAX; /* unknown until the first slice has its memory */
     q->source = &a->config->source;

@@ -89,6 +89,12 @@ bool column_pad(struct column_vector *v, uint32_t row)
     return true;
 }
 
+bool column_make_room(struct column_vector *v, uint32_t row, uint32_t n)
+{
+    v->failed |= row + n > v->room && !grow(v, row + n - 1);
+    return !v->failed && (v->length == row || column_pad(v, row));
+}
+
 int column_batch_init(struct column_batch *b, const struct column_schema *schema)
 {
     *b = (struct column_batch){ .schema = *schema };

@@ -78,6 +78,16 @@ static inline bool column_is_valid(const struct column_vector *v, uint32_t row)
 bool column_pad(struct column_vector *v, uint32_t row);
 bool column_grow_text(struct column_vector *v, size_t bytes);
 
+/* For a caller that writes n values itself, from `row` on, and then adds n to the length. */
+bool column_make_room(struct column_vector *v, uint32_t row, uint32_t n);
+
+/* For such a value, which is 0 or empty. */
+static inline void column_set_null(struct column_vector *v, uint32_t row)
+{
+    v->valid[row / 8] &= (uint8_t) ~(1u << row % 8);
+    v->nulls++;
+}
+
 /* Makes `row` the last one. */
 static inline bool column_reach(struct column_vector *v, uint32_t row)
 {

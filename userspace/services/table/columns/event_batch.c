@@ -10,47 +10,13 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "base/output/buffer.h"
 #include "base/protobuf/event_details.h"
-#include "base/utf8.h"
 #include "event/event_private.h"
 #include "table/columns/column_value.h"
-
-#define FIELDS 16u
-#define WORDS  5u
+#include "table/columns/event_steps.h"
 
 #define COUNT_OF(a) (sizeof(a) / sizeof *(a))
 #define INLINE      __attribute__((always_inline)) static inline
-
-enum kind {
-    KIND_TEXT,
-    KIND_TYPE,
-    KIND_ID,
-    KIND_MEMBER, /* as in the event's JSON */
-    KIND_WORD,
-    KIND_TIME,
-    KIND_LONG, /* this and the next: 0 is "not known" */
-    KIND_INT,
-    KIND_FLAG,
-    KIND_PRICE,
-    KIND_SIZE,
-    KIND_LEVELS,
-    KIND_ATTRIBUTES,
-    KIND_OTHER_TYPE,
-    KIND_RISK,
-    KIND_POSITION,
-    /* The other kinds of event_details.h. */
-    KIND_COUNT = KIND_LONG,
-    KIND_SIDE = KIND_WORD,
-    KIND_BODY = KIND_MEMBER,
-};
-
-struct step {
-    uint8_t column, kind, field;
-    uint8_t pair, unless; /* a 0 is null if the field `pair` is 0 too, or if `unless` has text */
-    bool is_in_trade;     /* a trade has this column */
-    const char *member;   /* for KIND_MEMBER and KIND_WORD */
-};
 
 #define STEP(Message, column, kind, name, ...)                                                     \
     {                                                                                              \
@@ -113,26 +79,10 @@ static const struct step time_of_quote[] = {
     EVENT(QUOTE_TIME_NS, LONG, timestamp_ns),
 };
 
-enum part {
-    PART_EVENT,
-    PART_ENRICHMENT,
-    PART_TRADE,
-    PART_QUOTE,
-    PART_BOOK,
-    PART_BAR,
-    PART_CUSTOM,
-    PARTS
-};
-
 #define STEPS(list)     list, COUNT_OF(list)
 #define SCALES(Message) sluice_v1_##Message##_price_scale_tag, sluice_v1_##Message##_size_scale_tag
 
-/* Field 0 of a message is always absent, so it stands for none. */
-static const struct {
-    const struct step *step;
-    unsigned steps;
-    uint8_t field, price_scale, size_scale;
-} parts[PARTS] = {
+const struct part_steps event_parts[PARTS] = {
     [PART_EVENT] = { STEPS(of_event), 0, 0, 0 },
     [PART_ENRICHMENT] = { STEPS(of_enrichment), sluice_v1_Event_enrichment_tag, 0, 0 },
     [PART_TRADE] = { STEPS(of_trade), sluice_v1_Event_trade_tag, SCALES(Trade) },
@@ -140,33 +90,13 @@ static const struct {
     [PART_BOOK] = { STEPS(of_book), sluice_v1_Event_orderbook_tag, SCALES(OrderBook) },
     [PART_BAR] = { STEPS(of_bar), sluice_v1_Event_bar_tag, SCALES(Bar) },
     [PART_CUSTOM] = { STEPS(of_custom), sluice_v1_Event_custom_tag, 0, 0 },
-};
-
-struct word {
-    char text[15];
-    uint8_t bytes; /* 0: this number has none */
-};
-
-struct event_batch {
-    struct column_batch rows;
-    struct column_vector *of[EVENT_COLUMNS_END]; /* NULL: not chosen */
-    uint8_t member[EVENT_COLUMNS_END];
-    struct word word[EVENT_COLUMNS_END][WORDS];
-    bool has_part[PARTS];
-    bool groups_others;
-    unsigned decimals_needed;
-    /* Of the row that is being added. */
-    bool is_rounded, is_changed; /* a decimal; another value */
-    unsigned price_scale, size_scale;
-    struct buffer copy; /* of the event, so that its texts can be read 16 bytes at a time */
-    struct event_view view;
-    char json[3 * EVENT_MADE_BYTES_MAX]; /* an escape has three times the bytes of U+0080 */
+    [PART_QUOTE_TIME] = { STEPS(time_of_quote), 0, 0, 0 },
 };
 
 static bool part_fills(enum part part, enum event_column column)
 {
-    for (unsigned i = 0; i < parts[part].steps; i++)
-        if (parts[part].step[i].column == column)
+    for (unsigned i = 0; i < event_parts[part].steps; i++)
+        if (event_parts[part].step[i].column == column)
             return true;
     return false;
 }
@@ -223,7 +153,7 @@ int event_batch_open(struct event_batch **ret, const struct column_schema *schem
     for (unsigned i = 0; i < schema->columns; i++)
         b->of[schema->column[i]->id] = &b->rows.vector[i];
     for (enum part part = 0; part < PARTS; part++) {
-        for (const struct step *s = parts[part].step; s < parts[part].step + parts[part].steps;
+        for (const struct step *s = event_parts[part].step; s < event_parts[part].step + event_parts[part].steps;
              s++) {
             b->has_part[part] |= b->of[s->column] != NULL;
             if (s->member != NULL)
@@ -260,16 +190,14 @@ static void put_text(struct event_batch *b, struct column_vector *v, uint32_t ro
     b->is_changed |= !column_put_any_text(v, row, text, bytes);
 }
 
-/* Puts a text of the copy if it is ASCII. An id also has to be printable, and to have none of the
- * prefixes that end in a colon. */
+/* Puts a text of the copy if it has no unusual byte. */
 INLINE bool put_ascii(struct column_vector *v, uint32_t row, const uint8_t *text, size_t bytes,
                       bool is_id)
 {
     uint8_t *to;
 
     for (size_t at = 0; at < bytes; at += 16) {
-        const mask16 c = (mask16)bytes16_load(text + at);
-        const unsigned good = bytes16_first(is_id ? (c < ' ') | (c == 0x7f) | (c == ':') : c < 0);
+        const unsigned good = bytes16_first(event_unusual_bytes(text + at, is_id));
 
         if (__builtin_expect(good < MIN(16, bytes - at), 0))
             return false;
@@ -277,19 +205,6 @@ INLINE bool put_ascii(struct column_vector *v, uint32_t row, const uint8_t *text
     to = column_put_room(v, row, bytes);
     for (size_t at = 0; to != NULL && at < bytes; at += 16)
         memcpy(to + at, text + at, 16);
-    return true;
-}
-
-INLINE bool put_word(struct column_vector *v, uint32_t row, const struct word word[WORDS],
-                     uint64_t n)
-{
-    uint8_t *to;
-
-    if (n >= WORDS || word[n].bytes == 0)
-        return false;
-    to = column_put_room(v, row, word[n].bytes);
-    if (to != NULL)
-        memcpy(to, &word[n], sizeof *word);
     return true;
 }
 
@@ -443,7 +358,7 @@ INLINE void take_step(struct event_batch *b, const struct step *s, struct column
     case KIND_TYPE:
         if (n == sluice_v1_EventType_OTHER && b->groups_others)
             column_put_text(v, row, EXTRA_OTHER_NAME, strlen(EXTRA_OTHER_NAME));
-        else if (!put_word(v, row, b->word[s->column], n))
+        else if (!event_put_word(v, row, b->word[s->column], n))
             put_member(b, s->column);
         break;
     case KIND_ID:
@@ -455,7 +370,7 @@ INLINE void take_step(struct event_batch *b, const struct step *s, struct column
             put_member(b, s->column);
         break;
     case KIND_WORD:
-        (void)put_word(v, row, b->word[s->column], n);
+        (void)event_put_word(v, row, b->word[s->column], n);
         break;
     case KIND_TIME:
         if (n != 0 && !column_put_time(&b->rows, v, n))
@@ -498,6 +413,12 @@ INLINE void take_step(struct event_batch *b, const struct step *s, struct column
     }
 }
 
+void event_batch_take_step(struct event_batch *b, const struct step *s,
+                           const struct event_field *fields)
+{
+    take_step(b, s, b->of[s->column], b->rows.rows, fields);
+}
+
 INLINE void take_steps(struct event_batch *b, const struct step *step, unsigned steps,
                        const struct event_field *fields, bool is_beside_trade)
 {
@@ -513,22 +434,22 @@ INLINE void take_steps(struct event_batch *b, const struct step *step, unsigned 
  * trade's columns alone. */
 INLINE void put_message(struct event_batch *b, enum part part, bool is_beside_trade)
 {
-    const struct event_field *f = &b->view.top[parts[part].field];
+    const struct event_field *f = &b->view.top[event_parts[part].field];
     struct event_field in[FIELDS];
 
     if (!b->has_part[part] || f->data == NULL)
         return;
     if (!event_fields_read(in, FIELDS, f->data, f->number) ||
-        in[parts[part].price_scale].number > EVENT_SCALE_MAX ||
-        in[parts[part].size_scale].number > EVENT_SCALE_MAX) {
+        in[event_parts[part].price_scale].number > EVENT_SCALE_MAX ||
+        in[event_parts[part].size_scale].number > EVENT_SCALE_MAX) {
         b->view.is_bad = true;
         return;
     }
-    if (parts[part].field == sluice_v1_Event_trade_tag)
+    if (event_parts[part].field == sluice_v1_Event_trade_tag)
         event_trade_fields_check(in, &b->view);
-    b->price_scale = (unsigned)in[parts[part].price_scale].number;
-    b->size_scale = (unsigned)in[parts[part].size_scale].number;
-    take_steps(b, parts[part].step, parts[part].steps, in, is_beside_trade);
+    b->price_scale = (unsigned)in[event_parts[part].price_scale].number;
+    b->size_scale = (unsigned)in[event_parts[part].size_scale].number;
+    take_steps(b, event_parts[part].step, event_parts[part].steps, in, is_beside_trade);
 }
 
 static void put_detail(struct event_batch *b)

@@ -11,9 +11,12 @@
 #ifndef SLUICE_TABLE_COLUMNS_EVENT_BATCH_H
 #define SLUICE_TABLE_COLUMNS_EVENT_BATCH_H
 
+#include "base/protobuf/event_vectors.h"
 #include "store/event_out.h"
 #include "table/columns/column_batch.h"
 #include "table/columns/event_columns.h"
+
+#define EVENT_BATCH_VECTOR_ROWS 128u
 
 struct event_batch;
 
@@ -33,10 +36,19 @@ void event_batch_rename_trades(struct event_batch *b, const char *name);
 int event_batch_add(struct event_batch *b, const struct event_out *event,
                     const struct event_out *quote, const char *(*type_name)(unsigned type));
 
+/* The fields that event_batch_add() reads, as a set of event_vectors.h. */
+uint32_t event_batch_fields(const struct event_batch *b);
+/* Do vectors have all that the columns need? */
+bool event_batch_takes_vectors(const struct event_batch *b);
+/* Adds n rows of the vectors, beginning with `from`, as event_batch_add() would add their events.
+ * n is at most EVENT_BATCH_VECTOR_ROWS. Returns how many rows have a rounded decimal. */
+int event_batch_add_vectors(struct event_batch *b, const struct event_vectors *events,
+                            uint32_t from, uint32_t n);
+
 /* The decimals that all prices and sizes so far would fit in, or 0 if none was rounded. */
 unsigned event_batch_decimals_needed(const struct event_batch *b);
 
-/* Did the last row have a value that its column cannot hold, while `raw` is not chosen? */
+/* Did the last call add a value that its column cannot hold, while `raw` is not chosen? */
 bool event_batch_lost_value(const struct event_batch *b);
 
 /* Its rows, to be written and then cleared. */

@@ -7,11 +7,13 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/job/budget.h"
 #include "base/text_fault.h"
 #include "event/bar_columns.h"
+#include "proto/event.pb.h"
 #include "table/arrow/arrow.h"
 #include "table/columns/column_value.h"
 #include "table/columns/event_batch.h"
@@ -25,15 +27,17 @@
 #define RECORD_BYTES      (4u << 20)
 #define GROUP_PEAK_BYTES  (36u << 20) /* measured, with the two slices of a response */
 #define RECORD_PEAK_BYTES (28u << 20)
-#define ROWS_UNSEEN       128u /* the size of a batch is looked at after so many rows */
+#define ROWS_UNSEEN                                                                                \
+    EVENT_BATCH_VECTOR_ROWS /* the size of a batch is looked at after so many rows */
 
 struct export
 {
     struct export_options options;
     const sluice_v1_QueryRequest *request;
-    FILE *out;
+    struct buffer *out;
     struct export_columns columns;
     const struct rows_columns *chosen; /* of `columns` */
+    struct rows text;
     struct column column[COLUMNS_MAX];
     const struct bar_column *of_bar[BAR_COLUMNS_MAX]; /* all that the request has */
     struct column_divisor of_prices;                  /* from 10^-18 to the decimals of the batch */
@@ -46,9 +50,54 @@ struct export
     char error[EXPORT_ERROR_BYTES];
 };
 
-static int write_out(void *out, const void *data, size_t bytes)
+#define IS_SAME(ours, theirs) ((int)(ours) == (int)sluice_v1_QueryOutput_##theirs)
+_Static_assert(IS_SAME(ROWS_JSON, Format_JSON) && IS_SAME(ROWS_CSV, Format_CSV) &&
+                   IS_SAME(ROWS_CSV_VERBATIM, Format_CSV_VERBATIM) &&
+                   IS_SAME(ROWS_ENVELOPE, Format_ENVELOPE) &&
+                   IS_SAME(ROWS_ORIGINAL, Format_ORIGINAL) &&
+                   IS_SAME(TIME_FORM_RFC3339, Times_RFC3339) && IS_SAME(TIME_FORM_MS, Times_MS),
+               "a request has the same numbers");
+
+int export_options_read(struct export_options *ret, const sluice_v1_QueryOutput *output)
 {
-    return fwrite(data, 1, bytes, out) == bytes ? 0 : -EIO;
+    const unsigned format = output->format;
+
+    if (format > _sluice_v1_QueryOutput_Format_MAX || output->decimals > DECIMAL_SCALE_MAX ||
+        (unsigned)output->times > _sluice_v1_QueryOutput_Times_MAX)
+        return -EINVAL;
+    *ret = (struct export_options){
+        .format = format == sluice_v1_QueryOutput_Format_PARQUET ? EXPORT_PARQUET
+                  : format == sluice_v1_QueryOutput_Format_ARROW ? EXPORT_ARROW
+                                                                 : EXPORT_TEXT,
+        .text = format <= ROWS_ORIGINAL ? (enum rows_format)format : ROWS_JSON,
+        .columns = output->columns[0] != '\0' ? output->columns : NULL,
+        .has_decimals = output->rounds,
+        .decimals = output->decimals,
+        .times = (enum time_form)output->times,
+    };
+    return 0;
+}
+
+void export_options_write(sluice_v1_QueryOutput *ret, const struct export_options *options)
+{
+    _Static_assert(sizeof ret->columns == EXPORT_COLUMNS_BYTES, "accepted columns fit");
+    *ret = (sluice_v1_QueryOutput){
+        .format = options->format == EXPORT_PARQUET ? sluice_v1_QueryOutput_Format_PARQUET
+                  : options->format == EXPORT_ARROW ? sluice_v1_QueryOutput_Format_ARROW
+                                                    : (sluice_v1_QueryOutput_Format)options->text,
+        .rounds = options->has_decimals,
+        .decimals = options->decimals,
+        .times = (sluice_v1_QueryOutput_Times)options->times,
+    };
+    snprintf(ret->columns, sizeof ret->columns, "%s", options->columns ?: "");
+}
+
+static int write_out(void *arg, const void *data, size_t bytes)
+{
+    struct buffer *out = arg;
+
+    buffer_put(out, data, bytes);
+    return out->failed ? -ENOMEM : 0;
 }
 
 static struct column_sink sink_of(const struct export *x)
@@ -103,7 +152,7 @@ static int open_batch(struct export *x)
 }
 
 int export_open(struct export **ret, const struct export_options *options,
-                sluice_v1_QueryRequest *request, FILE *out, char error[EXPORT_ERROR_BYTES])
+                sluice_v1_QueryRequest *request, struct buffer *out, char error[EXPORT_ERROR_BYTES])
 {
     struct export *x;
     int e;
@@ -128,6 +177,8 @@ int export_open(struct export **ret, const struct export_options *options,
     x->chosen = &x->columns.chosen;
     if (e == 0 && options->format != EXPORT_TEXT)
         e = open_batch(x);
+    else if (e == 0)
+        rows_init(&x->text, out, options->text, x->chosen, options->is_array);
     if (e < 0)
         export_close(x);
     else
@@ -149,6 +200,34 @@ const char *export_error(const struct export *x) { return x->error; }
 
 uint64_t export_rounded(const struct export *x) { return x->rounded; }
 
+/* Counts and bars have no fields. A book or a latest event is made of several events. */
+static bool has_stored_events(const sluice_v1_QueryRequest *r)
+{
+    return r->what == sluice_v1_QueryRequest_What_EVENTS &&
+           (r->market == sluice_v1_QueryRequest_Market_NO_MARKET ||
+            r->market == sluice_v1_QueryRequest_Market_WITH_QUOTE);
+}
+
+uint32_t export_fields(const struct export *x)
+{
+    if (!has_stored_events(x->request))
+        return 0;
+    /* The timestamp tells which trades have a quote. */
+    const uint32_t set =
+        (x->events != NULL ? event_batch_fields(x->events) : rows_fields(&x->text)) |
+        EVENT_TOP_BIT(sluice_v1_Event_timestamp_ns_tag);
+
+    return set == (EVENT_ALL_FIELDS | EVENT_ENRICHMENT) ? 0 : set;
+}
+
+bool export_takes_vectors(const struct export *x)
+{
+    const uint32_t fields = export_fields(x);
+
+    return fields != 0 && (x->events != NULL ? event_batch_takes_vectors(x->events)
+                                             : (fields & EVENT_ENRICHMENT) == 0);
+}
+
 /* --- batches ---------------------------------------------------------------------------------- */
 
 /* A node with little memory makes smaller batches. */
@@ -164,7 +243,7 @@ uint64_t export_memory_bytes(const struct export *x)
 int export_begin(struct export *x)
 {
     if (x->options.format == EXPORT_TEXT)
-        rows_head(x->out, x->options.text, x->chosen);
+        return rows_head(&x->text);
     return x->options.format == EXPORT_ARROW ? arrow_begin(sink_of(x), &x->batch->schema) : 0;
 }
 
@@ -228,26 +307,44 @@ static int refuse_rounding(struct export *x)
                      COLUMN_DECIMALS, DECIMAL_SCALE_MAX);
 }
 
+/* `added` is the result of adding events to the batch. */
+static int check_added(struct export *x, int added)
+{
+    if (added < 0)
+        return added;
+    if (added > 0 && !x->options.has_decimals)
+        return refuse_rounding(x);
+    if (event_batch_lost_value(x->events))
+        return text_fail(x->error, sizeof x->error, -ERANGE,
+                         "an event has a value that its column cannot hold, such as a sequence "
+                         "number of 2^63 or more: add `raw` to `columns`, or use CSV or JSON");
+    x->rounded += (unsigned)added;
+    return write_if_full(x);
+}
+
 int export_event(struct export *x, const struct event_out *event,
                  const char *(*type_name)(unsigned type))
 {
     const struct event_out *quote = event->quote;
-    int e;
 
     if (x->options.format == EXPORT_TEXT)
-        return rows_event(x->out, x->options.text, x->chosen, event->event, event->event_bytes,
-                          event->enrichment, event->enrichment_bytes,
-                          quote != NULL ? quote->event : NULL,
+        return rows_event(&x->text, event->event, event->event_bytes, event->enrichment,
+                          event->enrichment_bytes, quote != NULL ? quote->event : NULL,
                           quote != NULL ? quote->event_bytes : 0, type_name);
-    e = event_batch_add(x->events, event, quote, type_name);
-    if (e > 0 && !x->options.has_decimals)
-        return refuse_rounding(x);
-    if (e >= 0 && event_batch_lost_value(x->events))
-        return text_fail(x->error, sizeof x->error, -ERANGE,
-                         "an event has a value that its column cannot hold, such as a sequence "
-                         "number of 2^63 or more: add `raw` to `columns`, or use CSV or JSON");
-    x->rounded += e > 0;
-    return e < 0 ? e : write_if_full(x);
+    return check_added(x, event_batch_add(x->events, event, quote, type_name));
+}
+
+int export_vectors(struct export *x, const struct event_vectors *events)
+{
+    int e = 0;
+
+    if (x->options.format == EXPORT_TEXT)
+        return rows_vectors(&x->text, events);
+    for (uint32_t from = 0, n; e == 0 && from < events->rows; from += n) {
+        n = MIN(events->rows - from, ROWS_UNSEEN - x->batch->rows % ROWS_UNSEEN);
+        e = check_added(x, event_batch_add_vectors(x->events, events, from, n));
+    }
+    return e;
 }
 
 int export_count(struct export *x, const sluice_v1_QueryCount *count,
@@ -258,7 +355,7 @@ int export_count(struct export *x, const sluice_v1_QueryCount *count,
     const char *group;
 
     if (x->options.format == EXPORT_TEXT)
-        return rows_count(x->out, x->options.text, x->chosen, x->request->what, count, type_name);
+        return rows_count(&x->text, x->request->what, count, type_name);
     for (struct column_vector *v = b->vector; v < b->vector + b->schema.columns; v++) {
         if (v->column->type == COLUMN_LONG)
             column_put_long(v, b->rows, (int64_t)count->events);
@@ -304,7 +401,7 @@ int export_bar(struct export *x, const struct bar_out *bar)
     int e = 0;
 
     if (x->options.format == EXPORT_TEXT)
-        return rows_bar(x->out, x->options.text, x->chosen, x->request, bar);
+        return rows_bar(&x->text, x->request, bar);
     for (unsigned i = 0; e == 0 && i < b->schema.columns; i++) {
         const struct bar_column *c = x->of_bar[x->chosen->at[i]];
         struct column_vector *v = &b->vector[i];

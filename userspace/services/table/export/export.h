@@ -1,6 +1,6 @@
 /*
  * export.h - writes the answer to a query as JSON, CSV, Parquet or Arrow, with the columns that
- * were asked for. `sluice query` and the HTTP server both use it.
+ * were asked for. `sluice query` and both servers use it.
  *
  * Thread:  one at a time.
  * Memory:  for Parquet one row group, and for Arrow one record batch.
@@ -24,23 +24,38 @@ struct export_options {
     bool has_decimals;     /* the user has asked for so many, and so for rounding */
     unsigned decimals;
     enum time_form times;
+    bool is_array; /* of JSON: each row but the first begins with a comma */
 };
 
 struct export;
 
-/* Borrows the request, and adds to it what the columns need. Writes nothing yet. -EINVAL: the
- * options are wrong, and `error` says why. */
+/* Reads the options of a request, and borrows its columns. Returns 0 or -EINVAL. */
+int export_options_read(struct export_options *ret, const sluice_v1_QueryOutput *output);
+/* The other way, for options that export_open() has accepted. */
+void export_options_write(sluice_v1_QueryOutput *ret, const struct export_options *options);
+
+/* Borrows the request, and adds to it what the columns need. Writes nothing yet. Later calls append
+ * to `out`, which the caller may empty between them. -EINVAL: the options are wrong, and `error`
+ * says why. */
 int export_open(struct export **ret, const struct export_options *options,
-                sluice_v1_QueryRequest *request, FILE *out, char error[EXPORT_ERROR_BYTES]);
+                sluice_v1_QueryRequest *request, struct buffer *out,
+                char error[EXPORT_ERROR_BYTES]);
 /* Estimates the memory for a batch of Parquet or Arrow and its encoded copies; 0 for text. */
 uint64_t export_memory_bytes(const struct export *x);
 /* x may be NULL. */
 void export_close(struct export *x);
 
+/* As `fields` of struct answer_sink: what the columns need of each event. */
+uint32_t export_fields(const struct export *x);
+/* May export_vectors() be called? */
+bool export_takes_vectors(const struct export *x);
+
 /* Writes what comes before the first row. */
 int export_begin(struct export *x);
 int export_event(struct export *x, const struct event_out *event,
                  const char *(*type_name)(unsigned type));
+/* Writes the same bytes as export_event() for each of the rows. */
+int export_vectors(struct export *x, const struct event_vectors *events);
 int export_count(struct export *x, const sluice_v1_QueryCount *count,
                  const char *(*type_name)(unsigned type));
 int export_bar(struct export *x, const struct bar_out *bar);

@@ -12,8 +12,6 @@
 #include "proto/event.pb.h"
 #include "table/columns/event_batch.h"
 
-#define NAME_BYTES 48u
-
 #define REFUSE(error, ...) text_refuse(error, EXPORT_ERROR_BYTES, __VA_ARGS__)
 
 _Static_assert(EVENT_COLUMNS_END <= ROWS_COLUMNS_MAX && ROWS_COLUMNS_MAX <= COLUMNS_MAX, "all fit");
@@ -116,11 +114,11 @@ static void choose_usual(struct rows_columns *ret, const sluice_v1_QueryRequest 
 /* --- by name ---------------------------------------------------------------------------------- */
 
 /* The spelling in which names are compared. JSON's `timestamp` is the table's `time`. */
-static const char *plain_name(char ret[NAME_BYTES], const char *name)
+static const char *plain_name(char ret[ROWS_NAME_BYTES], const char *name)
 {
     size_t n = 0;
 
-    for (; *name != '\0' && n < NAME_BYTES - 1; name++)
+    for (; *name != '\0' && n < ROWS_NAME_BYTES - 1; name++)
         if (*name != '_')
             ret[n++] = (char)tolower((unsigned char)*name);
     ret[n] = '\0';
@@ -132,7 +130,7 @@ static const char *plain_name(char ret[NAME_BYTES], const char *name)
 /* Returns the place of the name that is most like this one. */
 static unsigned nearest(const struct rows_columns *all, const char *name, uint32_t *ret_distance)
 {
-    char a[NAME_BYTES], b[NAME_BYTES];
+    char a[ROWS_NAME_BYTES], b[ROWS_NAME_BYTES];
     const char *wanted = plain_name(a, name);
     uint32_t least = UINT32_MAX;
     unsigned best = 0;
@@ -176,7 +174,7 @@ static int choose(struct rows_columns *chosen, const char *name, sluice_v1_Query
     uint32_t distance;
     unsigned i;
 
-    if (name[0] == '\0' || strlen(name) >= NAME_BYTES || name[strspn(name, letters)] != '\0')
+    if (name[0] == '\0' || strlen(name) >= ROWS_NAME_BYTES || name[strspn(name, letters)] != '\0')
         return REFUSE(error, "columns are names with commas between them, like time,symbol,price");
     r->bar_vwap |= r->what == sluice_v1_QueryRequest_What_BARS && strcasecmp(name, "vwap") == 0;
     list_all(&all, r, is_text);

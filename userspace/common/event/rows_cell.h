@@ -1,0 +1,45 @@
+/*
+ * rows_cell.h - the pieces of a row, for rows.c and rows_vectors.c. Each function writes into room
+ * that its caller has made, and returns the end.
+ *
+ * Thread:  any; no state.
+ */
+#ifndef SLUICE_EVENT_ROWS_CELL_H
+#define SLUICE_EVENT_ROWS_CELL_H
+
+#include "event/rows.h"
+
+/* The room for a cell's key, its punctuation, and a number or a time. */
+#define ROWS_CELL_BYTES (sizeof(struct rows_key) + 64u)
+/* Each byte of a text needs so many more. */
+#define ROWS_ESCAPE_BYTES 6u
+
+static inline bool rows_are_json(const struct rows *r)
+{
+    return r->format != ROWS_CSV && r->format != ROWS_CSV_VERBATIM;
+}
+
+static inline char *rows_put_key(char *to, const struct rows_key *key)
+{
+    const unsigned bytes = key->bytes;
+
+    memcpy(to, key->text, 16);
+    if (bytes > 16)
+        memcpy(to, key->text, sizeof key->text);
+    return to + bytes;
+}
+
+/* Writes the comma between the rows of an array. */
+static inline char *rows_put_separator(char *to, struct rows *r)
+{
+    const bool separates = r->is_array && r->has_rows;
+
+    *to = ',';
+    r->has_rows = true;
+    return to + separates;
+}
+
+/* Writes untrusted text. ROWS_CSV makes a spreadsheet show it, and not compute it. */
+char *rows_put_text(char *to, const struct rows *r, const char *text, size_t bytes);
+
+#endif

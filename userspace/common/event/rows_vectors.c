@@ -1,0 +1,207 @@
+/*
+ * rows_vectors.c - writes vectors of trades or quotes as the lines that rows.c makes of events.
+ *
+ * It first finds the vectors of each column, and makes room for all rows. The loop over the rows
+ * then has no call and no check for room, except for a text that needs quotes or escapes.
+ */
+#include <errno.h>
+
+#include "base/digits.h"
+#include "event/event_member.h"
+#include "event/rows_cell.h"
+#include "proto/event.pb.h"
+
+#define INLINE       __attribute__((always_inline)) static inline
+#define SECOND_BYTES (sizeof "2026-12-21T14:30:00." - 1)
+
+/* Where a column's values are. */
+struct cell {
+    enum kind kind;
+    const uint64_t *number; /* NULL: no row has a value */
+    const uint8_t *const *text;
+    const uint64_t *scale;
+    const uint64_t *pair;       /* if not NULL, a 0 is no value where this is 0, too */
+    const uint64_t *quote_time; /* if not NULL, a row has no value where this is 0 */
+    const char *const *words;   /* of a side, or the one name of the type */
+    /* The text of the last time, up to its decimals. */
+    uint64_t second;
+    char second_text[TEXT_TIME_BYTES_MAX];
+};
+
+static void find_cell(struct cell *c, const struct event_vectors *events, unsigned at)
+{
+    static const char *const types[] = { "trade", "quote" };
+    static const uint64_t none[EVENT_VECTOR_ROWS];
+    const struct event_vectors *in = at >= ROWS_OF_QUOTE ? events->quote : events;
+    const struct member *m = event_member_at(at % ROWS_OF_QUOTE);
+    const bool is_trade = in != NULL && in->type == sluice_v1_EventType_TRADE;
+    const unsigned number = m->top ?: is_trade ? m->trade : m->quote;
+    const uint32_t detail = is_trade ? sluice_v1_Event_trade_tag : sluice_v1_Event_quote_tag;
+
+    assert(m->enrichment == 0);
+    *c = (struct cell){ .kind = m->kind, .second = UINT64_MAX };
+    if (in == NULL || number == 0 || !event_member_has_vector(m, is_trade))
+        return;
+    if (m->kind == KIND_TYPE) {
+        c->number = none;
+        c->words = &types[!is_trade];
+    } else {
+        c->number = (m->top != 0 ? in->top : in->detail)[number].number;
+        c->text = (m->top != 0 ? in->top : in->detail)[number].text;
+        c->words = event_member_words(at % ROWS_OF_QUOTE);
+        assert(c->number != NULL);
+    }
+    if (m->kind == KIND_PRICE || m->kind == KIND_SIZE)
+        c->scale = in->detail[event_scale_field(detail, m->kind == KIND_PRICE)].number;
+    c->pair = m->other != 0 ? in->detail[m->other].number : NULL;
+    c->quote_time = in != events ? in->top[sluice_v1_Event_timestamp_ns_tag].number : NULL;
+}
+
+static size_t room_for(const struct cell *c, uint32_t rows)
+{
+    size_t text_bytes = 0;
+
+    if (c->number != NULL && (c->kind == KIND_TEXT || c->kind == KIND_ID))
+        for (uint32_t i = 0; i < rows; i++)
+            text_bytes += c->quote_time == NULL || c->quote_time[i] != 0 ? c->number[i] : 0;
+    return rows * ROWS_CELL_BYTES + ROWS_ESCAPE_BYTES * text_bytes;
+}
+
+INLINE bool has_value(const struct cell *c, uint32_t i)
+{
+    if (c->number == NULL || (c->quote_time != NULL && c->quote_time[i] == 0))
+        return false;
+    if (c->number[i] != 0)
+        return c->kind != KIND_SIDE || c->number[i] < _sluice_v1_Side_ARRAYSIZE;
+    return c->kind == KIND_TYPE || (c->scale != NULL && (c->pair == NULL || c->pair[i] != 0));
+}
+
+/* Copies a text that needs no quotes, guard or escapes in any format, and that is readable as an
+ * id. Returns NULL for another text. */
+INLINE char *put_plain(char *to, const uint8_t *text, size_t bytes)
+{
+    if (text[0] < '0' || text[0] == '=' || text[0] == '@')
+        return NULL;
+    for (size_t at = 0; at < bytes; at += 16) {
+        const mask16 c = (mask16)bytes16_load(text + at);
+        const unsigned plain = bytes16_first((c < ' ') | (c == '"') | (c == ',') | (c == ':') |
+                                             (c == '\\') | (c == 0x7f));
+
+        if (plain < 16 && at + plain < bytes)
+            return NULL;
+        memcpy(to + at, &c, sizeof c);
+    }
+    return to + bytes;
+}
+
+/* Returns NULL for an id that is too long. */
+static char *put_any_text(char *to, const struct rows *r, const struct cell *c, uint32_t i)
+{
+    char made[EVENT_ID_TEXT_MAX];
+
+    if (c->kind == KIND_TEXT)
+        return rows_put_text(to, r, (const char *)c->text[i], c->number[i]);
+    const struct value id = event_id_value(made, c->text[i], c->number[i]);
+
+    return id.kind == VALUE_TEXT ? rows_put_text(to, r, id.text, id.bytes) : NULL;
+}
+
+INLINE char *put_time(char *to, struct cell *c, uint64_t ns)
+{
+    const uint32_t decimals = (uint32_t)(ns % NS_PER_S);
+
+    if (ns / NS_PER_S != c->second) {
+        c->second = ns / NS_PER_S;
+        text_time_put(c->second_text, ns);
+    }
+    to = mempcpy(to, c->second_text, SECOND_BYTES);
+    *to++ = (char)('0' + decimals / DIGITS_EIGHT);
+    to = digits_put_eight(to, decimals % DIGITS_EIGHT);
+    *to++ = 'Z';
+    return to;
+}
+
+/* Puts the quotes of JSON around a text that was written at to + is_json. */
+INLINE char *quoted(char *to, char *end, bool is_json)
+{
+    if (is_json)
+        *to = *end++ = '"';
+    return end;
+}
+
+INLINE char *put_value(char *to, const struct rows *r, struct cell *c, uint32_t i, bool is_json)
+{
+    const uint64_t n = c->number[i];
+    char *end;
+
+    if (c->kind == KIND_PRICE) {
+        *to = '-';
+        return digits_put_scaled(to + n % 2, n / 2 + n % 2, (unsigned)c->scale[i]); /* zigzag */
+    }
+    if (c->kind == KIND_SIZE)
+        return digits_put_scaled(to, n, (unsigned)c->scale[i]);
+    if (c->kind == KIND_TIME)
+        return r->columns.times == TIME_FORM_MS ? digits_put_parts(to, n / NS_PER_MS, 0)
+                                                : quoted(to, put_time(to + is_json, c, n), is_json);
+    if (c->kind == KIND_TEXT || c->kind == KIND_ID) {
+        end = put_plain(to + is_json, c->text[i], n);
+        return end != NULL ? quoted(to, end, is_json) : put_any_text(to, r, c, i);
+    }
+    if (c->kind == KIND_COUNT)
+        return digits_put_scaled(to, n, 0);
+    assert(c->kind == KIND_TYPE || c->kind == KIND_SIDE);
+    return quoted(to, stpcpy(to + is_json, c->words[c->kind == KIND_SIDE ? n - 1 : 0]), is_json);
+}
+
+/* Each cell ends with a comma, and the row's end replaces the last one. */
+INLINE char *put_row(char *to, struct rows *r, struct cell *cell, uint32_t i, bool is_json)
+{
+    const unsigned columns = r->columns.n;
+
+    if (is_json) {
+        to = rows_put_separator(to, r);
+        *to++ = '{';
+    }
+    const char *const begin = to;
+
+    for (unsigned k = 0; k < columns; k++) {
+        if (has_value(&cell[k], i))
+            to = put_value(is_json ? rows_put_key(to, &r->key[k]) : to, r, &cell[k], i, is_json);
+        else if (is_json)
+            continue;
+        if (to == NULL)
+            return NULL;
+        *to++ = ',';
+    }
+    to -= to > begin;
+    if (is_json)
+        *to++ = '}';
+    else if (to == begin) /* programs skip an empty line */
+        to = stpcpy(to, "\"\"");
+    *to++ = '\n';
+    return to;
+}
+
+int rows_vectors(struct rows *r, const struct event_vectors *events)
+{
+    const bool is_json = rows_are_json(r);
+    struct cell cell[ROWS_COLUMNS_MAX];
+    size_t room = 0;
+    char *to;
+
+    assert(!r->is_whole && events->rows <= EVENT_VECTOR_ROWS);
+    for (unsigned k = 0; k < r->columns.n; k++) {
+        find_cell(&cell[k], events, r->columns.at[k]);
+        room += room_for(&cell[k], events->rows);
+    }
+    to = buffer_room(r->out, room);
+    if (to == NULL)
+        return -ENOMEM;
+    for (uint32_t i = 0; i < events->rows; i++) {
+        to = is_json ? put_row(to, r, cell, i, true) : put_row(to, r, cell, i, false);
+        if (to == NULL)
+            return -EBADMSG;
+        r->out->bytes = (size_t)(to - r->out->at);
+    }
+    return 0;
+}

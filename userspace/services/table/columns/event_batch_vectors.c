@@ -1,0 +1,291 @@
+/*
+ * event_batch_vectors.c - fills the columns of a batch from vectors of trades or quotes, one column
+ * at a time.
+ *
+ * A tight loop writes a column's values behind its last row, as if all of them were usual. If one
+ * has to be rounded, mended or left out, the step of event_batch.c is taken for each row instead.
+ */
+#include <errno.h>
+#include <sys/param.h>
+
+#include "base/decimal.h"
+#include "base/protobuf/event_known.h"
+#include "proto/event.pb.h"
+#include "table/columns/event_steps.h"
+
+#define INLINE __attribute__((always_inline)) static inline
+
+/* The rows that are being added. */
+struct adding {
+    struct event_batch *batch;
+    uint32_t from, n; /* in the vectors */
+    uint32_t row;     /* the first one's, in the batch */
+    bool is_rounded[EVENT_BATCH_VECTOR_ROWS];
+};
+
+/* A step's input, from the first row that is added. */
+struct source {
+    const uint64_t *number, *pair, *scale; /* the last two may be NULL */
+    const uint8_t *const *text;
+    const uint64_t *quote_time; /* if not NULL, a row has no value where this is 0 */
+};
+
+INLINE bool is_there(const struct source *in, uint32_t i)
+{
+    return in->quote_time == NULL || in->quote_time[i] != 0;
+}
+
+/* Is the value null, for a step of any kind? Only a price or a size can be 0. */
+INLINE bool is_null(const struct source *in, uint32_t i)
+{
+    return !is_there(in, i) ||
+           (in->number[i] == 0 && (in->scale == NULL || (in->pair != NULL && in->pair[i] == 0)));
+}
+
+/* --- the usual values: each function returns false if there is another one -------------------- */
+
+INLINE bool put_longs(int64_t *restrict to, struct source in, uint32_t n, uint64_t unit,
+                      bool *has_zero)
+{
+    uint64_t all = 0, below = 0;
+
+    for (uint32_t i = 0; i < n; i++) {
+        const uint64_t value = is_there(&in, i) ? in.number[i] : 0;
+
+        to[i] = (int64_t)(value / unit);
+        all |= value;
+        below |= value - 1;
+    }
+    *has_zero = below > INT64_MAX;
+    return all <= INT64_MAX;
+}
+
+INLINE bool put_decimals(__int128 *restrict to, struct source in, uint32_t n, unsigned decimals,
+                         bool is_price, bool *has_zero)
+{
+    bool zero = false;
+
+    for (uint32_t i = 0; i < n; i++) {
+        const uint64_t wire = is_there(&in, i) ? in.number[i] : 0;
+        const uint64_t scale = is_there(&in, i) ? in.scale[i] : 0;
+
+        if (scale > decimals)
+            return false;
+        const uint64_t factor = decimal_power(decimals - (unsigned)scale);
+
+        to[i] = is_price ? (__int128)wire_unzigzag(wire) * (int64_t)factor
+                         : (__int128)((unsigned __int128)wire * factor);
+        zero |= wire == 0;
+    }
+    *has_zero = zero;
+    return true;
+}
+
+static bool has_unusual_text(const uint8_t *text, size_t bytes, bool is_id)
+{
+    for (size_t at = 0; at < bytes; at += 16)
+        if (bytes16_first(event_unusual_bytes(text + at, is_id)) < MIN(16, bytes - at))
+            return true;
+    return false;
+}
+
+INLINE bool put_texts(struct column_vector *v, struct source in, uint32_t n, bool is_id,
+                      bool *has_zero)
+{
+    uint32_t *restrict offset = (uint32_t *)v->values + v->length;
+    const size_t begin = offset[0];
+    size_t end = begin;
+    bool zero = false;
+
+    for (uint32_t i = 0; i < n; i++) {
+        const size_t bytes = is_there(&in, i) ? in.number[i] : 0;
+
+        if (end + bytes >= v->text_room && !column_grow_text(v, end + bytes))
+            return false;
+        uint8_t *const to = v->text + end;
+
+        for (size_t at = 0; at < bytes; at += 16)
+            memcpy(to + at, in.text[i] + at, 16);
+        end += bytes;
+        offset[i + 1] = (uint32_t)end;
+        zero |= bytes == 0;
+    }
+    *has_zero = zero;
+    return !has_unusual_text(v->text + begin, end - begin, is_id);
+}
+
+INLINE bool put_usual(const struct adding *a, const struct step *s, struct source in,
+                      bool *has_zero)
+{
+    const struct column_schema *schema = &a->batch->rows.schema;
+    struct column_vector *v = a->batch->of[s->column];
+    void *to = (uint8_t *)v->values + (size_t)a->row * column_width(v->column->type);
+
+    switch (s->kind) {
+    case KIND_TEXT:
+    case KIND_ID:
+        return put_texts(v, in, a->n, s->kind == KIND_ID, has_zero);
+    case KIND_TIME:
+    case KIND_LONG:
+        return s->kind == KIND_LONG || schema->nanoseconds ? put_longs(to, in, a->n, 1, has_zero)
+                                                           : put_longs(to, in, a->n, 1000, has_zero);
+    case KIND_PRICE:
+        return put_decimals(to, in, a->n, schema->decimals, true, has_zero);
+    case KIND_SIZE:
+        return put_decimals(to, in, a->n, schema->decimals, false, has_zero);
+    default:
+        return false;
+    }
+}
+
+/* --- steps ------------------------------------------------------------------------------------ */
+
+static void take_each_row(struct adding *a, const struct step *s, const struct source *in)
+{
+    struct event_batch *b = a->batch;
+    struct event_field fields[FIELDS] = { 0 };
+
+    for (uint32_t i = 0; i < a->n; i++) {
+        const uint64_t number = in->number[i];
+
+        if (is_null(in, i))
+            continue;
+        fields[s->field] = (struct event_field){ number, in->text != NULL ? in->text[i] : NULL };
+        if (in->pair != NULL)
+            fields[s->pair].number = in->pair[i];
+        if (in->scale != NULL)
+            b->price_scale = b->size_scale = (unsigned)in->scale[i];
+        if (s->kind == KIND_ID) /* one that is not readable is taken from the view */
+            b->view.top[s->field] = fields[s->field];
+        b->rows.rows = a->row + i;
+        b->is_rounded = false;
+        event_batch_take_step(b, s, fields);
+        a->is_rounded[i] |= b->is_rounded;
+    }
+}
+
+static void take_step(struct adding *a, const struct step *s, struct source in)
+{
+    struct column_vector *v = a->batch->of[s->column];
+    const struct source of_all = { in.number, in.pair, in.scale, in.text, NULL };
+    bool has_zero = false;
+
+    if (!column_make_room(v, a->row, a->n))
+        return;
+    /* The compiler makes each loop twice, so that most of them need not look for a quote. */
+    if (!(in.quote_time == NULL ? put_usual(a, s, of_all, &has_zero)
+                                : put_usual(a, s, in, &has_zero))) {
+        take_each_row(a, s, &in);
+        return;
+    }
+    v->length += a->n;
+    for (uint32_t i = 0; has_zero && i < a->n; i++)
+        if (is_null(&in, i))
+            column_set_null(v, a->row + i);
+}
+
+static void put_type(const struct adding *a, const struct step *s, uint8_t type)
+{
+    for (uint32_t i = 0; i < a->n; i++)
+        (void)event_put_word(a->batch->of[s->column], a->row + i, a->batch->word[s->column], type);
+}
+
+/* Vectors have neither the other parts of an event, nor what cancels or corrects a trade. */
+static bool has_vector(enum part part, const struct step *s)
+{
+    return part == PART_EVENT ? s->field <= sluice_v1_Event_symbol_tag
+                              : part != PART_TRADE || !event_is_amendment_tag(s->field);
+}
+
+static const uint64_t *numbers_of(const struct adding *a, const struct event_vector *vector)
+{
+    assert(vector->number != NULL);
+    return vector->number + a->from;
+}
+
+/* A quote beside a trade leaves the trade's columns alone. */
+static void take_steps(struct adding *a, enum part part, const struct event_vectors *events,
+                       bool is_beside_trade)
+{
+    const struct part_steps *p = &event_parts[part];
+    const struct event_vector *vector = p->field == 0 ? events->top : events->detail;
+
+    for (const struct step *s = p->step; s < p->step + p->steps; s++) {
+        struct source in = { 0 };
+
+        if (a->batch->of[s->column] == NULL || !has_vector(part, s) ||
+            (is_beside_trade && s->is_in_trade))
+            continue;
+        if (s->kind == KIND_TYPE) {
+            put_type(a, s, events->type);
+            continue;
+        }
+        in.number = numbers_of(a, &vector[s->field]);
+        in.text = vector[s->field].text != NULL ? vector[s->field].text + a->from : NULL;
+        in.pair = s->pair != 0 ? numbers_of(a, &vector[s->pair]) : NULL;
+        if (s->kind == KIND_PRICE || s->kind == KIND_SIZE)
+            in.scale = numbers_of(a, &vector[s->kind == KIND_PRICE ? p->price_scale : p->size_scale]);
+        if (is_beside_trade)
+            in.quote_time = numbers_of(a, &events->top[sluice_v1_Event_timestamp_ns_tag]);
+        take_step(a, s, in);
+    }
+}
+
+int event_batch_add_vectors(struct event_batch *b, const struct event_vectors *events,
+                            uint32_t from, uint32_t n)
+{
+    const bool is_trade = events->type == sluice_v1_EventType_TRADE;
+    struct adding a = { .batch = b, .from = from, .n = n, .row = b->rows.rows };
+    int rounded = 0;
+
+    assert(n <= EVENT_BATCH_VECTOR_ROWS && from + n <= events->rows);
+    assert(is_trade || events->type == sluice_v1_EventType_QUOTE);
+    assert(event_batch_takes_vectors(b));
+    b->is_changed = b->view.is_bad = false;
+    take_steps(&a, PART_EVENT, events, false);
+    take_steps(&a, is_trade ? PART_TRADE : PART_QUOTE, events, false);
+    if (is_trade && events->quote != NULL) {
+        take_steps(&a, PART_QUOTE_TIME, events->quote, true);
+        take_steps(&a, PART_QUOTE, events->quote, true);
+    }
+    b->rows.rows = a.row + n;
+    for (uint32_t i = 0; b->decimals_needed > 0 && i < n; i++)
+        rounded += a.is_rounded[i];
+    return b->view.is_bad ? -EBADMSG : rounded;
+}
+
+/* --- the fields that the columns need --------------------------------------------------------- */
+
+static uint32_t fields_of(enum part part, const struct step *s)
+{
+    const struct part_steps *p = &event_parts[part];
+    uint32_t set = EVENT_DETAIL_BIT(s->field) | (s->pair != 0 ? EVENT_DETAIL_BIT(s->pair) : 0);
+
+    if (part == PART_ENRICHMENT)
+        return EVENT_ENRICHMENT;
+    if (p->field == 0)
+        return EVENT_TOP_BIT(s->field);
+    if (s->kind == KIND_PRICE || s->kind == KIND_LEVELS)
+        set |= EVENT_DETAIL_BIT(p->price_scale);
+    if (s->kind == KIND_SIZE || s->kind == KIND_LEVELS)
+        set |= EVENT_DETAIL_BIT(p->size_scale);
+    return set;
+}
+
+uint32_t event_batch_fields(const struct event_batch *b)
+{
+    uint32_t set = b->of[EVENT_COLUMN_RAW] != NULL ? EVENT_ALL_FIELDS : 0;
+
+    for (enum part part = 0; part < PARTS; part++) {
+        const struct part_steps *p = &event_parts[part];
+
+        for (const struct step *s = p->step; s < p->step + p->steps; s++)
+            set |= b->of[s->column] != NULL ? fields_of(part, s) : 0;
+    }
+    return set;
+}
+
+bool event_batch_takes_vectors(const struct event_batch *b)
+{
+    return !b->has_part[PART_ENRICHMENT] && b->of[EVENT_COLUMN_RAW] == NULL;
+}

@@ -1,0 +1,116 @@
+/*
+ * event_steps.h - the steps that fill columns from the fields of an event, and the state of a
+ * batch. event_batch.c takes the steps for each event, and event_batch_vectors.c for many at once.
+ *
+ * Thread:  that of the batch's owner.
+ */
+#ifndef SLUICE_TABLE_COLUMNS_EVENT_STEPS_H
+#define SLUICE_TABLE_COLUMNS_EVENT_STEPS_H
+
+#include "base/output/buffer.h"
+#include "base/utf8.h"
+#include "event/event_view.h"
+#include "table/columns/event_batch.h"
+
+#define FIELDS 16u
+#define WORDS  5u
+
+enum kind {
+    KIND_TEXT,
+    KIND_TYPE,
+    KIND_ID,
+    KIND_MEMBER, /* as in the event's JSON */
+    KIND_WORD,
+    KIND_TIME,
+    KIND_LONG, /* this and the next: 0 is "not known" */
+    KIND_INT,
+    KIND_FLAG,
+    KIND_PRICE,
+    KIND_SIZE,
+    KIND_LEVELS,
+    KIND_ATTRIBUTES,
+    KIND_OTHER_TYPE,
+    KIND_RISK,
+    KIND_POSITION,
+    /* The other kinds of event_details.h. */
+    KIND_COUNT = KIND_LONG,
+    KIND_SIDE = KIND_WORD,
+    KIND_BODY = KIND_MEMBER,
+};
+
+struct step {
+    uint8_t column, kind, field;
+    uint8_t pair, unless; /* a 0 is null if the field `pair` is 0 too, or if `unless` has text */
+    bool is_in_trade;     /* a trade has this column */
+    const char *member;   /* for KIND_MEMBER and KIND_WORD */
+};
+
+enum part {
+    PART_EVENT,
+    PART_ENRICHMENT,
+    PART_TRADE,
+    PART_QUOTE,
+    PART_BOOK,
+    PART_BAR,
+    PART_CUSTOM,
+    PART_QUOTE_TIME, /* of the quote beside a trade */
+    PARTS
+};
+
+/* Field 0 of a message is always absent, so it stands for none. */
+struct part_steps {
+    const struct step *step;
+    unsigned steps;
+    uint8_t field, price_scale, size_scale;
+};
+
+extern const struct part_steps event_parts[PARTS];
+
+struct word {
+    char text[15];
+    uint8_t bytes; /* 0: this number has none */
+};
+
+struct event_batch {
+    struct column_batch rows;
+    struct column_vector *of[EVENT_COLUMNS_END]; /* NULL: not chosen */
+    uint8_t member[EVENT_COLUMNS_END];
+    struct word word[EVENT_COLUMNS_END][WORDS];
+    bool has_part[PARTS];
+    bool groups_others;
+    unsigned decimals_needed;
+    /* Of the row that is being added. */
+    bool is_rounded, is_changed; /* a decimal; another value */
+    unsigned price_scale, size_scale;
+    struct buffer copy; /* of the event, so that its texts can be read 16 bytes at a time */
+    struct event_view view;
+    char json[3 * EVENT_MADE_BYTES_MAX]; /* an escape has three times the bytes of U+0080 */
+};
+
+__attribute__((always_inline)) static inline bool event_put_word(struct column_vector *v, uint32_t row, const struct word word[WORDS],
+                     uint64_t n)
+{
+    uint8_t *to;
+
+    if (n >= WORDS || word[n].bytes == 0)
+        return false;
+    to = column_put_room(v, row, word[n].bytes);
+    if (to != NULL)
+        memcpy(to, &word[n], sizeof *word);
+    return true;
+}
+
+/* Puts one value into the batch's next row. `fields` are those of the step's message. */
+void event_batch_take_step(struct event_batch *b, const struct step *s,
+                           const struct event_field *fields);
+
+/* The bytes of a text that ASCII does not have. An id also has to be printable, and to have none
+ * of the prefixes that end in a colon. */
+static inline mask16 event_unusual_bytes(const uint8_t *text, bool is_id)
+{
+    const mask16 c = (mask16)bytes16_load(text);
+
+    return is_id ? (c < ' ') | (c == 0x7f) | (c == ':') : c < 0;
+}
+
+#endif
