@@ -1,8 +1,10 @@
 """test_bar_warnings.py - bars say what they leave out, and trades continue stored bars."""
 import json
+import os
 import urllib.parse
 import urllib.request
 from datetime import datetime
+from unittest import mock
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -39,7 +41,8 @@ def trade(time, price):
 
 
 def bars(query, *warnings):
-    """Returns open, close and volume of each bar. HTTP, the command and --dir must have exactly these warnings."""
+    """Returns open, close and volume of each bar. HTTP, the command and --dir must have exactly these warnings,
+    also in pieces of one bar."""
     with urllib.request.urlopen(f"http://{http}/bars?{query}") as response:
         answer = json.load(response)
     assert answer.get("warnings", []) == list(warnings)
@@ -47,8 +50,9 @@ def bars(query, *warnings):
     assert answer.get("warning") == response.headers["Sluice-Warning"] == next(iter(warnings), None)
     words = [word for name, value in urllib.parse.parse_qsl(query)
              for word in ("--bars" if name == "length" else "--" + name, value) if word != "true"]
-    for where in [], ["--dir", node.data]:
-        done = node.cli("query", "--json", *words, *where)
+    for where, piece in ([], "0"), (["--dir", node.data], "0"), (["--dir", node.data], "1"):
+        with mock.patch.dict(os.environ, SLUICE_BARS_PIECE=piece):
+            done = node.cli("query", "--json", *words, *where)
         assert [json.loads(line) for line in done.stdout.splitlines()] == answer["bars"]
         assert tuple(code for code, sentence in SENTENCES.items() if sentence in done.stderr) == warnings
     return [(row["open"], row["close"], row["volume"]) for row in answer["bars"]]

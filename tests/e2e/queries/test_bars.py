@@ -188,9 +188,7 @@ def test_own_tables_and_mistakes(node):
     for options, why in (({"conditions": "conditions: {XY: {}}"}, "conditions:1:14: a condition is one"),
                          ({"conditions": "/etc/passwd"}, "a table is cta, utp"), ({"length": "8d"}, "length takes"),
                          ({"session": "regular", "calendar": "mars"}, "no calendar 'mars'"),
-                         ({"price": "mid", "vwap": "true"}, "no vwap"), ({"type": "orderbook"}, "one type"),
-                         ({"length": "1s", "fill": "true", "to": "2024-11-06T05:00Z", "conditions": "none"},
-                          "more than a million bars")):
+                         ({"price": "mid", "vwap": "true"}, "no vwap"), ({"type": "orderbook"}, "one type")):
         status, body = get(node, symbol="OWN", **options)
         expect(status == 400 and why in body, status, body)
 
@@ -313,9 +311,11 @@ def expect_rows(csv, wanted, what):
            "\nonly in the model:", sorted(set(wanted) - set(got), key=str)[:3])
 
 
-@pytest.mark.parametrize("seed", range(8 if FULL else 1))
-def test_random_histories(seed):
-    """live, sealed and packed segments give the model's bars, over HTTP, by the command and with --dir"""
+@pytest.mark.parametrize("seed, piece", enumerate([0, 5] + [0, 0, 0, 1, 3, 12, 40, 150] * FULL))
+def test_random_histories(seed, piece, monkeypatch):
+    """live, sealed and packed segments give the model's bars, over HTTP, by the command and with --dir,
+    also in pieces of a few bars"""
+    monkeypatch.setenv("SLUICE_BARS_PIECE", str(piece))
     r = random.Random(seed)
     ticks = make_history(r)
     node = market("random-%d" % seed, log__pack_padded_after_s=3600)

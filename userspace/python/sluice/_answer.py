@@ -79,7 +79,7 @@ class Answer:
         if len(self._target) > TARGET_BYTES_MAX:
             raise RequestError(f"the query is too long: its URL has {len(self._target)} bytes, and may have at most "
                                f"{TARGET_BYTES_MAX}. Give many symbols as `symbol`, and not in a pattern")
-        is_export = path != "/bars" and not given.keys() & {"limit", "count", "group-by"}
+        is_export = not given.keys() & {"limit", "count", "group-by"}
         self._query_s = float(given.get("timeout", EXPORT_S if is_export else QUERY_S))
 
     def __repr__(self) -> str:

@@ -120,14 +120,15 @@ int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end, bo
                          : "ask for a shorter time, or allow more");
 }
 
-/* The default timeout must not cut events that go to a file or a program. */
+/* The default timeout must not cut events or bars that go to a file or a program. */
 static bool is_export(const struct query_options *o)
 {
     const bool is_for_programs = (o->format != QUERY_TABLE && o->format != QUERY_CHART) ||
                                  o->common.json || o->shape != EVENT_SHAPE_FLAT;
 
     return o->format == QUERY_PARQUET || o->format == QUERY_ARROW ||
-           (is_for_programs && o->request.what == sluice_v1_QueryRequest_What_EVENTS);
+           (is_for_programs && (o->request.what == sluice_v1_QueryRequest_What_EVENTS ||
+                                o->request.what == sluice_v1_QueryRequest_What_BARS));
 }
 
 int query_main(int argc, char **argv)

@@ -24,6 +24,7 @@
 #define COLUMNS_MIN 20
 #define COLUMNS_STD 80
 #define TIME_BYTES  5 /* 14:30, or 12-24 */
+#define CANDLES_MAX (1u << 20)
 #define DAY_NS      (86400 * 1e9)
 
 struct candle {
@@ -35,6 +36,8 @@ static struct {
     char symbol[BAR_SYMBOL_BYTES_MAX + 1];
     struct candle *at;
     size_t n, room;
+    uint64_t bars, last_ns;
+    unsigned halvings; /* a candle has 2^halvings bars */
 } chart;
 
 struct stored_bar {
@@ -102,23 +105,24 @@ static size_t screen_columns(void)
 static double larger(double a, double b) { return a > b ? a : b; }
 static double smaller(double a, double b) { return a < b ? a : b; }
 
+static void join(struct candle *to, struct candle next)
+{
+    to->high = larger(to->high, next.high);
+    to->low = smaller(to->low, next.low);
+    to->close = next.close;
+    to->volume += next.volume;
+}
+
 /* Joins so many bars into one that there are at most `columns`. */
 static void join_bars(size_t columns)
 {
     size_t each = (chart.n + columns - 1) / columns, n = 0;
 
     for (size_t i = 0; i < chart.n; i++) {
-        struct candle *to = &chart.at[n - (i % each != 0)];
-        const struct candle next = chart.at[i];
-
-        if (i % each == 0) {
-            chart.at[n++] = next;
-            continue;
-        }
-        to->high = larger(to->high, next.high);
-        to->low = smaller(to->low, next.low);
-        to->close = next.close;
-        to->volume += next.volume;
+        if (i % each == 0)
+            chart.at[n++] = chart.at[i];
+        else
+            join(&chart.at[n - 1], chart.at[i]);
     }
     chart.n = n;
 }
@@ -224,7 +228,7 @@ static void draw(void)
                      __builtin_fabs(high) > __builtin_fabs(low) ? high : low);
     width = width < 6 ? 6 : width; /* "volume" */
     text_time_put(first, chart.at[0].time_ns);
-    text_time_put(last, chart.at[chart.n - 1].time_ns);
+    text_time_put(last, chart.last_ns);
     join_bars(columns > (size_t)width + 12 ? columns - (size_t)width - 2 : 10);
     find_range(&low, &high, &most);
     text_plain_print(stdout, chart.symbol, strlen(chart.symbol));
@@ -241,6 +245,17 @@ static int add(const char *symbol, struct candle candle, bool begins)
         draw();
         putchar('\n');
         chart.n = 0;
+    }
+    if (chart.n == 0)
+        chart.bars = chart.halvings = 0;
+    chart.last_ns = candle.time_ns;
+    if (chart.bars++ % (1ull << chart.halvings) != 0) {
+        join(&chart.at[chart.n - 1], candle);
+        return 0;
+    }
+    if (chart.n == CANDLES_MAX) {
+        join_bars(CANDLES_MAX / 2);
+        chart.halvings++;
     }
     if (!ALLOC_GROW(chart.at, chart.room, chart.n + 1))
         return -ENOMEM;

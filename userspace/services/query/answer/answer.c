@@ -299,8 +299,8 @@ static int give_counts(struct asking *a)
 
 static int give_bars(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
-    const struct bars_wanted wanted = { a->request, a->from->calendars, a->sink->bar, a->sink->arg,
-                                        a->from->bars_setting };
+    const struct bars_wanted wanted = { a->request,   a->from->calendars,    a->sink->bar,
+                                        a->sink->arg, a->from->bars_setting, a->from->bars };
 
     _Static_assert(ANSWER_ERROR_BYTES >= BARS_ERROR_BYTES, "the sentence fits");
     return bars_answer(a->from->parts, &a->query, &wanted, a->result, error);

@@ -105,6 +105,7 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
                                 .progress = &q->progress,
                                 .history = q->history,
                                 .market = &q->market,
+                                .bars = &q->bars,
                                 .calendars = q->calendars,
                                 .gaps = q->gaps,
                                 .counts_withdrawn = q->counts_withdrawn && !q->has_begun,
@@ -401,6 +402,7 @@ uint32_t live_query_gaps(const struct live_query *q)
 void live_query_fini(struct live_query *q)
 {
     market_free(q->market);
+    bars_free(q->bars);
     standing_fini(&q->standing);
     watch_list_fini(&q->watch);
 }

@@ -2,7 +2,7 @@
  * live.h - queries and single events from the log of a running node, for all of its servers.
  *
  * A long answer is made in slices: the receiver ends one when its buffer is full, and the next one
- * continues after the last event. Counts and bars cannot be continued, so they are one slice. All
+ * continues after the last event or bar. Counts cannot be continued, so they are one slice. All
  * slices of a query see the log as it was when the first one began. That one first waits for the
  * records that the node's own receipts have named.
  *
@@ -47,6 +47,7 @@ struct live_query {
         request;            /* the part that is not answered yet, with the rest of the limits */
     sluice_v1_QueryEnd end; /* of all slices so far; its lag is the caller's */
     struct market *market;  /* of an answer about the state of the market */
+    struct bars *bars;      /* of an answer with bars */
     uint64_t history;       /* of the log that has end.last_index */
     const struct withdrawn *withdrawn; /* as the first slice has found it */
     const struct tiers_hole *hole;     /* that a slice has left out, or NULL */
@@ -103,7 +104,7 @@ uint64_t live_query_next_epoch(const struct live_query *q, const struct record_s
 void live_query_take_lag(struct live_query *q, const struct record_source *log,
                          const struct answer_sink *sink);
 
-/* Passes one slice to the sink, whose event() returns 1 when it is full. stop becomes true when
+/* Passes one slice to the sink, whose event() or bar() returns 1 when it is full. stop becomes true when
  * nobody waits any more. */
 void live_query_slice(struct live_query *q, const struct record_source *log, struct parts *parts,
                       const _Atomic bool *stop, const struct answer_sink *sink);

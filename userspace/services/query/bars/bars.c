@@ -1,6 +1,6 @@
 /*
- * bars.c - turns the options of a request into rules, takes the steps of making.h, and gives out
- * the bars, with those that fill empty periods.
+ * bars.c - turns the options of a request into rules. For each piece of the answer, it takes the
+ * steps of making.h, and gives out the bars.
  */
 #include "query/bars/bars.h"
 
@@ -13,8 +13,9 @@
 #include "base/text_fault.h"
 #include "config/settings/settings_zone.h"
 #include "proto/event.pb.h"
-#include "query/bars/making.h"
+#include "query/bars/giving.h"
 #include "query/bars/options.h"
+#include "query/bars/pieces.h"
 
 #define DAY_NS         (PERIODS_DAY_S * NS_PER_S)
 #define PAUSE_NS_MIN   (DAY_NS / 2) /* between two days of UTC that nobody has chosen */
@@ -46,21 +47,31 @@ const struct bar_warning_text bar_warning_texts[BAR_WARNINGS] = {
                                   "utp or none" },
 };
 
-struct answering {
+struct bars {
     struct making making;
     sluice_v1_QueryRequest request;
     struct zone *zone;
     struct calendar_set built_in;
+    uint64_t from_ns, to_ns; /* of the first call's query */
+    /* Those of the current call: */
+    const struct query *query;
+    const struct bars_wanted *wanted;
+    uint64_t events;
+    /* What the rules have set in `making` for the whole answer, and a piece may change. */
+    struct whole {
+        uint64_t query_from_ns, from_ns, to_ns;
+        uint8_t type;
+        bool asks_conditions;
+    } whole;
+    bool knows_trades; /* making.answer_has_trades */
+    struct pieces pieces;
+    struct giving giving;
+    struct query_result notes; /* of the calls before */
 };
 
 /* --- rules ------------------------------------------------------------------------------------ */
 
-static bool is_of_stored(const sluice_v1_QueryRequest *r)
-{
-    return r->types_count > 0 && r->types[0] == sluice_v1_EventType_BAR;
-}
-
-static int take_calendars(struct answering *a, const struct calendar_set *set)
+static int take_calendars(struct bars *a, const struct calendar_set *set)
 {
     struct making *m = &a->making;
     const char *name = a->request.bar_calendar;
@@ -90,8 +101,6 @@ static int take_calendars(struct answering *a, const struct calendar_set *set)
 /* Lets the query cover the range of each calendar that its events may have. */
 static void take_range(struct making *m)
 {
-    const bool by_venue = m->periods.sessions != 0 && m->calendar == NULL;
-
     m->asked = (struct dated_range){ .from_ns = m->query.from_ns, .to_ns = m->query.to_ns };
     if (periods_are_days(&m->periods)) {
         m->asked.from_date = m->request->from_date;
@@ -99,8 +108,8 @@ static void take_range(struct making *m)
     }
     m->from_ns = UINT64_MAX;
     m->query.to_ns = 0;
-    for (uint32_t i = 0; i < (by_venue ? m->calendars->n : 1); i++) {
-        m->period_calendar = by_venue ? m->calendars->calendar[i] : m->calendar;
+    for (uint32_t i = 0; i < making_calendars(m); i++) {
+        m->period_calendar = making_calendar(m, i);
         m->range = making_range(m, m->period_calendar);
         m->from_ns = MIN(m->from_ns, m->range.from_ns);
         m->query.to_ns = MAX(m->query.to_ns, m->range.to_ns);
@@ -122,17 +131,13 @@ static int take_conditions(struct making *m)
     for (unsigned c = 0; c < 256; c++)
         rules |= m->conditions.rule[c];
     /* Such a rule depends on the day's trades before the range. */
-    for (uint32_t i = 0; (rules & (SALE_FIRST | SALE_SAME_VENUE)) != 0 && i < m->calendars->n;
-         i++) {
-        const struct period day = periods_day(m->calendar ?: m->calendars->calendar[i], m->from_ns);
-
-        m->query.from_ns = MIN(m->query.from_ns, day.from_ns);
-    }
+    if ((rules & (SALE_FIRST | SALE_SAME_VENUE)) != 0)
+        m->query.from_ns = making_days(m, m->from_ns).from_ns;
     return number < 0 ? -ENOMEM : e;
 }
 
 /* Finds out whether the query has a table. Only two options need the setting at once. */
-static int choose_conditions(struct answering *a)
+static int choose_conditions(struct bars *a)
 {
     struct making *m = &a->making;
     sluice_v1_QueryRequest *r = &a->request;
@@ -147,14 +152,15 @@ static int choose_conditions(struct answering *a)
         r->bar_conditions[0] = '\0';
     if (r->bar_conditions[0] != '\0' || (!lacks_session && r->bar_listing_venue[0] == '\0'))
         return 0;
-    if (r->bar_price == sluice_v1_QueryRequest_Price_TRADED && !is_of_stored(r) &&
+    if (r->bar_price == sluice_v1_QueryRequest_Price_TRADED && making_takes_ticks(m) &&
         (e = making_conditions(m)) < 0)
         return e;
     return REFUSE(m, lacks_session ? "a calendar needs a session or conditions"
                                    : "a listing venue needs conditions, like cta or utp");
 }
 
-static int take_rules(struct answering *a, const struct calendar_set *calendars)
+/* A second call adds the table of the setting. */
+static int take_rules(struct bars *a)
 {
     static const unsigned sessions[] = {
         [sluice_v1_QueryRequest_Hours_PRE] = 1u << SESSION_PRE,
@@ -168,36 +174,66 @@ static int take_rules(struct answering *a, const struct calendar_set *calendars)
     int e = wrong != NULL ? REFUSE(m, "%s", wrong) : choose_conditions(a);
     const bool has_conditions = r->bar_conditions[0] != '\0';
 
-    if (e == 0 && r->bar_zone[0] != '\0')
+    if (e == 0 && r->bar_zone[0] != '\0' && a->zone == NULL)
         e = zone_open(&a->zone, r->bar_zone, m->error);
     if (e < 0)
         return e;
     m->periods = (struct periods){ bars_length_s(r), r->bar_from_monday, a->zone,
                                    sessions[r->bar_session], r->bar_months };
     m->set.has_turnover = r->bar_vwap;
-    m->query.types = 1;
+    m->query.from_ns = a->from_ns;
+    m->query.to_ns = a->to_ns;
     m->query.type[0] = r->bar_price != sluice_v1_QueryRequest_Price_TRADED
                            ? sluice_v1_EventType_QUOTE
                            : sluice_v1_EventType_TRADE;
-    m->query.amendments = AMENDMENTS_NONE;
     m->listing_venue = UINT32_MAX;
-    if (has_conditions || m->periods.sessions != 0)
-        e = take_calendars(a, calendars);
+    if ((has_conditions || m->periods.sessions != 0) && m->calendars == NULL)
+        e = take_calendars(a, a->wanted->calendars);
     if (e == 0)
         take_range(m);
-    return e == 0 && has_conditions ? take_conditions(m) : e;
+    if (e == 0 && has_conditions)
+        e = take_conditions(m);
+    a->whole = (struct whole){ m->query.from_ns, m->from_ns, m->query.to_ns, m->query.type[0],
+                               m->asks_conditions };
+    return e;
 }
+
+/* A table makes a query read every trade. So the setting's table is used only after the query has
+ * met trades for which it may matter. The pieces before that one have had no such trades. */
+static int take_table(struct bars *a)
+{
+    assert(a->request.bar_conditions[0] == '\0');
+    strcpy(a->request.bar_conditions, settings_conditions_name(a->making.chosen));
+    return take_rules(a);
+}
+
+/* Gives `making` the query of the whole answer, and returns it. */
+static struct making *whole(struct bars *a)
+{
+    struct making *m = &a->making;
+
+    m->query = *a->query;
+    m->query.types = 1;
+    m->query.type[0] = a->whole.type;
+    m->query.amendments = AMENDMENTS_NONE;
+    m->query.from_ns = a->whole.query_from_ns;
+    m->query.to_ns = a->whole.to_ns;
+    m->from_ns = a->whole.from_ns;
+    m->asks_conditions = a->whole.asks_conditions;
+    return m;
+}
+
+/* --- a piece ---------------------------------------------------------------------------------- */
 
 static int make(struct making *m)
 {
-    const sluice_v1_QueryRequest *r = m->request;
-    const bool of_stored = is_of_stored(r);
+    const bool of_stored = !making_takes_ticks(m);
     const bool of_trades = m->query.type[0] == sluice_v1_EventType_TRADE && !of_stored;
     int e;
 
     if (m->from_ns >= m->query.to_ns) /* as for a holiday, whose trades have a later date */
         return 0;
-    const bool of_both = of_trades && r->types_count == 0 && stored_may_count(m);
+    const bool of_both = of_trades && making_takes_stored(m) && stored_may_count(m);
 
     e = of_trades ? amendments_find(m) : 0;
     if (e == 0 && of_both)
@@ -209,172 +245,18 @@ static int make(struct making *m)
     return e ?: bar_set_end(&m->set, &m->symbols);
 }
 
-/* --- giving them out -------------------------------------------------------------------------- */
-
-struct giving {
-    const struct making *making;
-    const struct bars_wanted *wanted; /* NULL: they are only counted */
-    uint64_t given, steps;
-    /* The range in one calendar, and the times of the bars that its bounds lie within. */
-    const struct calendar *calendar;
-    struct dated_range range;
-    uint64_t cut_by_from_ns, cut_by_to_ns;
-    /* Of the current symbol: */
-    const struct bar *last; /* that was given; NULL: none */
-    uint64_t at_ns;         /* periods are filled up to here */
-    uint64_t next_ns;       /* the lowest time that the next bar may have */
-    bool has_close;
-    __int128 close;
-};
-
-static void put_bar(struct bar_out *to, const struct making *m, const struct bar *b,
-                    const struct bar *of)
-{
-    const struct name *symbol = &m->symbols.at[b->symbol];
-    const bool has_vwap =
-        m->request->bar_vwap && !b->lacks_turnover && (b->volume.whole > 0 || b->volume.part > 0);
-
-    *to =
-        (struct bar_out){ .open = b->open.price,
-                          .high = b->high,
-                          .low = b->low,
-                          .close = b->close.price,
-                          .vwap = has_vwap ? turnover_average(bar_turnover(&m->set, of), &b->volume)
-                                           : 0,
-                          .volume = b->volume,
-                          .time_ns = b->time_ns,
-                          .trades = b->lacks_trades ? 0 : b->trades,
-                          .symbol = symbol->text,
-                          .symbol_bytes = MIN(symbol->bytes, BAR_SYMBOL_BYTES_MAX),
-                          .has_open_close = b->has_open_close,
-                          .has_high_low = b->has_high_low,
-                          .has_volume = m->query.type[0] != sluice_v1_EventType_QUOTE,
-                          .has_vwap = has_vwap };
-}
-
-static void use_calendar(struct giving *g, const struct calendar *c)
-{
-    g->calendar = c;
-    g->range = making_range(g->making, c);
-    g->cut_by_from_ns = periods_cut_at(&g->making->periods, c, g->range.from_ns);
-    g->cut_by_to_ns = periods_cut_at(&g->making->periods, c, g->range.to_ns);
-}
-
-/* As periods_cut_at(), for stored bars with dates and a bound that is no date. The bound cuts
- * before the first of their midnights from it on. stored_ns is one of these midnights. */
-static uint64_t cut_of_dates(const struct making *m, uint64_t stored_ns, uint64_t bound_ns)
-{
-    const int64_t date = making_date(m, stored_ns, DAY_NS);
-    const int64_t days = bound_ns > stored_ns ? (int64_t)((bound_ns - stored_ns - 1) / DAY_NS) + 1
-                                              : -(int64_t)((stored_ns - bound_ns) / DAY_NS);
-
-    return periods_cut_at(&m->periods, NULL, periods_date_ns(&m->periods, NULL, date + days));
-}
-
-/* Notes in the result if a bound of the range lies within this bar. */
-static void note_cuts(const struct giving *g, const struct bar *b)
-{
-    const struct making *m = g->making;
-    uint64_t by_from_ns = g->cut_by_from_ns, by_to_ns = g->cut_by_to_ns;
-    const bool has_own_days = b->is_of_dates && !making_continues(m, b->symbol);
-
-    if (has_own_days && g->range.from_date == 0 && g->range.from_ns > 0)
-        by_from_ns = cut_of_dates(m, b->open.ns, g->range.from_ns);
-    if (has_own_days && g->range.to_date == 0 && g->range.to_ns < UINT64_MAX)
-        by_to_ns = cut_of_dates(m, b->close.ns, g->range.to_ns);
-    m->result->from_cuts_bar |= b->time_ns == by_from_ns;
-    m->result->to_cuts_bar |= b->time_ns == by_to_ns;
-}
-
-static int give(struct giving *g, struct bar b)
-{
-    const sluice_v1_QueryRequest *r = g->making->request;
-    struct bar_out out;
-    int e = 0;
-
-    if (!b.has_open_close && r->bar_fill && g->has_close) {
-        b.open.price = b.close.price = g->close;
-        b.has_open_close = true;
-    }
-    if (b.has_open_close)
-        bar_add_high_low(&b, MAX(b.open.price, b.close.price), MIN(b.open.price, b.close.price));
-    g->has_close = b.has_open_close;
-    g->close = b.close.price;
-    g->next_ns = b.time_ns + 1;
-    if (g->given == QUERY_GROUPS_MAX)
-        return -E2BIG;
-    if (g->wanted != NULL) {
-        if (!b.is_whole)
-            note_cuts(g, &b);
-        put_bar(&out, g->making, &b, g->last);
-        e = g->wanted->each(g->wanted->arg, &out);
-    }
-    return e ?: ++g->given == r->limit;
-}
-
-/* A million periods of sessions take many seconds. */
-static bool is_over(struct giving *g)
-{
-    const struct making *m = g->making;
-
-    if (++g->steps % 1024 != 0)
-        return false;
-    m->result->late = m->query.deadline_ns > 0 && clock_monotonic_ns() > m->query.deadline_ns;
-    return m->result->late || (m->query.stop != NULL && *m->query.stop);
-}
-
-/* Fills the periods of this bar's symbol that have a time below before_ns. */
-static int fill(struct giving *g, const struct bar *of, uint64_t before_ns, uint64_t end_ns)
-{
-    const struct making *m = g->making;
-    int e = 0;
-
-    while (e == 0 && m->request->bar_fill && g->at_ns < end_ns) {
-        const struct period p = periods_find(&m->periods, of->calendar, g->at_ns);
-
-        if (g->wanted == NULL && is_over(g))
-            return m->result->late ? 1 : -ECANCELED;
-        if (p.is_open && p.time_ns >= before_ns)
-            break;
-        if (p.is_open && p.time_ns >= g->next_ns)
-            e = give(g, (struct bar){ .time_ns = p.time_ns, .symbol = of->symbol });
-        g->at_ns = p.until_ns;
-    }
-    return e;
-}
-
-/* The time of a bar's period. A stored bar that was not joined may begin within that period, or
- * before it if it has a date. */
-static uint64_t period_time_ns(const struct making *m, const struct bar *b)
-{
-    const uint32_t date = b->is_of_dates ? making_date(m, b->open.ns, DAY_NS) : 0;
-
-    if (m->periods.sessions != 0 || making_continues(m, b->symbol))
-        return b->time_ns;
-    return periods_find(&m->periods, NULL,
-                        date != 0 ? periods_date_ns(&m->periods, NULL, date) : b->time_ns)
-        .time_ns;
-}
-
-/* Was this bar made of the days of UTC, which the user has not chosen? A stored bar of
- * whole days brings its own day. */
-static bool has_assumed_utc(const struct making *m, const struct bar *b)
-{
-    return periods_are_days(&m->periods) && m->periods.zone == NULL && m->periods.sessions == 0 &&
-           !b->is_of_dates && !b->is_whole;
-}
-
 /* Refuses days of UTC that nobody has chosen if their midnight divides a symbol's hours of trading.
  * Until the upgrade is finished, the cluster can have no zone, and the warning has to do. */
 static int check_days(struct making *m)
 {
     char time[TEXT_TIME_BYTES_MAX];
 
-    for (uint32_t i = 1; i < m->set.ordered; i++) {
+    for (uint32_t i = 1; i < m->set.ordered && making_assumes_utc(m); i++) {
         const struct bar *a = &m->set.at[m->set.order[i - 1]], *b = &m->set.at[m->set.order[i]];
 
-        if (!has_assumed_utc(m, a) || !has_assumed_utc(m, b) || a->symbol != b->symbol ||
-            !a->has_open_close || !b->has_open_close || b->open.ns - a->close.ns >= PAUSE_NS_MIN)
+        if (!making_has_assumed_utc(m, a) || !making_has_assumed_utc(m, b) ||
+            a->symbol != b->symbol || !a->has_open_close || !b->has_open_close ||
+            b->open.ns - a->close.ns >= PAUSE_NS_MIN)
             continue;
         if (making_read_setting(m) == 0 && m->chosen == CONDITIONS_NOT_LISTED)
             return 0;
@@ -387,89 +269,209 @@ static int check_days(struct making *m)
     return 0;
 }
 
-static int give_all(const struct making *m, const struct bars_wanted *wanted, uint64_t now_ns)
+/* Stored bars depend on whether the whole range has trades: of any symbol, and of their own. */
+static int find_trades(struct bars *a)
 {
-    struct giving g = { .making = m, .wanted = wanted };
+    const struct piece *piece = &a->pieces.piece;
+    struct making *m = whole(a);
+    bool has_trades = false;
     int e = 0;
 
-    for (uint32_t i = 0; e == 0 && i < m->set.ordered; i++) {
-        const struct bar *b = &m->set.at[m->set.order[i]];
-        const uint64_t period_ns = m->request->bar_fill ? period_time_ns(m, b) : b->time_ns;
-
-        if (g.last == NULL || g.calendar != b->calendar)
-            use_calendar(&g, b->calendar);
-        if (g.last == NULL || g.last->symbol != b->symbol) {
-            g.at_ns = g.range.from_ns ?: b->time_ns;
-            g.next_ns = g.range.from_ns > 0 ? 0 : b->time_ns;
-            g.has_close = false;
-        }
-        g.last = b;
-        if (has_assumed_utc(m, b))
-            making_warn(m, BARS_UTC_DAYS);
-        e = fill(&g, b, period_ns, UINT64_MAX) ?: give(&g, *b);
-        g.next_ns = MAX(g.next_ns, period_ns + 1);
-        if (e == 0 &&
-            (i + 1 == m->set.ordered || m->set.at[m->set.order[i + 1]].symbol != b->symbol))
-            e = fill(&g, b, UINT64_MAX,
-                     g.range.to_ns < UINT64_MAX ? MIN(g.range.to_ns, now_ns) : 0);
-    }
-    return MIN(e, 0);
-}
-
-static int answer(struct answering *a, const struct bars_wanted *wanted)
-{
-    struct making *m = &a->making;
-    const uint64_t now_ns = clock_unix_ns();
-    int e = take_rules(a, wanted->calendars) ?: make(m) ?: check_days(m);
-
-    if (e == 0 && a->request.bar_fill) /* too many are refused before the first is given */
-        e = give_all(m, NULL, now_ns);
-    if (e == -E2BIG && m->error[0] == '\0')
-        return text_fail(m->error, BARS_ERROR_BYTES, e,
-                         "there are more than a million bars; ask for longer bars, a shorter time, "
-                         "or fewer symbols");
-    return e == 0 && !m->result->late ? give_all(m, wanted, now_ns) : MIN(e, 0);
-}
-
-/* *table: the setting's table if the query is to use it, and afterwards what is known of it. */
-static int attempt(struct parts *p, const struct query *q, const struct bars_wanted *wanted,
-                   enum bars_conditions *table, struct query_result *ret,
-                   char error[BARS_ERROR_BYTES])
-{
-    struct answering *a = calloc(1, sizeof *a);
-    struct making *m;
-    int e;
-
-    *ret = (struct query_result){ 0 };
-    error[0] = '\0';
-    if (a == NULL)
-        return -ENOMEM;
-    a->request = *wanted->request;
-    if (*table != CONDITIONS_NOT_SET)
-        strcpy(a->request.bar_conditions, settings_conditions_name(*table));
-    m = &a->making;
-    m->parts = p;
-    m->request = &a->request;
-    m->query = *q;
-    m->setting = wanted->setting;
-    m->result = ret;
-    m->error = error;
-    e = answer(a, wanted);
-    *table = m->chosen;
-    making_fini(m);
-    calendar_set_fini(&a->built_in);
-    zone_close(a->zone);
-    free(a);
+    if (piece->from_ns == 0)
+        m->window_symbol = TRADED_UNKNOWN;
+    if (!piece->outlook.has_stored || !making_takes_ticks(m) || pieces_is_whole(&a->pieces))
+        return 0;
+    if (!a->knows_trades)
+        e = stored_has_trades(m, &m->answer_has_trades);
+    a->knows_trades = e == 0;
+    if (e != 0 || !piece_is_window(piece) || m->window_symbol != TRADED_UNKNOWN)
+        return e;
+    m->query.symbols = 1;
+    m->query.symbol[0] = a->pieces.survey.symbols.at[piece->first];
+    e = stored_has_trades(m, &has_trades);
+    m->window_symbol = has_trades ? TRADED_SOMETIME : TRADED_NEVER;
     return e;
 }
 
-/* A table makes a query read every trade. So the setting's table is used only after the query has
- * met trades for which it may matter. */
+static int attempt(struct bars *a)
+{
+    struct making *m = &a->making;
+    const int e = find_trades(a);
+
+    making_clear(m);
+    m->result->events = 0;
+    pieces_narrow(&a->pieces, whole(a));
+    return e ?: make(m) ?: check_days(m);
+}
+
+/* Makes the bars of the current piece, which becomes smaller if it has too many. */
+static int make_piece(struct bars *a)
+{
+    struct query_result *result = a->making.result;
+    const struct query_result before = *result;
+    int e = attempt(a);
+
+    while (e == -ERESTART || e == -E2BIG) {
+        *result = before;
+        e = e == -ERESTART ? take_table(a) : pieces_divide(&a->pieces, whole(a));
+        if (e != 0)
+            return e;
+        e = attempt(a);
+    }
+    return e;
+}
+
+static void take_piece(const struct bars *a, struct giving *g)
+{
+    giving_take_piece(g, a->pieces.piece.from_ns != 0, a->pieces.piece.to_ns != 0);
+}
+
+/* --- before the first bar --------------------------------------------------------------------- */
+
+/* Makes the notes of the current piece's bars. Returns 0 also at the request's limit. */
+static int rehearse(struct bars *a, struct giving *g)
+{
+    take_piece(a, g);
+    const int e = giving_run(g, NULL);
+
+    return giving_is_at_limit(g) ? 0 : e;
+}
+
+/* Finds the warnings, cuts and likely refusals of all pieces, and then returns to the first one,
+ * which was just made. Only pieces that need a check are made for that. With a low limit, that is
+ * affordable for cuts, too. */
+static int look_ahead(struct bars *a)
+{
+    struct making *m = &a->making;
+    struct pieces *p = &a->pieces;
+    const struct piece first = p->piece;
+    const struct query_result of_first = *m->result;
+    const uint64_t limit = a->request.limit;
+    const bool may_cut = giving_may_cut(m);
+    const bool checks_cuts = may_cut && limit > 0 && limit <= first.bars_max;
+    struct giving g = a->giving;
+    bool has_first = true;
+    int e = may_cut || limit > 0 || periods_are_days(&m->periods) ? rehearse(a, &g) : 0;
+
+    while (e == 0 && !pieces_is_last(p) && !giving_is_at_limit(&g)) {
+        e = pieces_next(p, whole(a), m->set.ordered);
+        if (e == 0 && (checks_cuts || pieces_needs_check(p, m))) {
+            has_first = false;
+            e = make_piece(a) ?: rehearse(a, &g);
+        } else if (e == 0) {
+            giving_presume_cuts(m, p->piece.outlook.from_ns, p->piece.outlook.to_ns);
+            p->piece.to_ns = 0; /* the symbol's later windows need no check either */
+        }
+    }
+    if (e != 0 || !p->has_survey)
+        return e;
+    e = pieces_rewind(p, whole(a), &first);
+    m->result->events = of_first.events;
+    m->result->events_read = has_first ? of_first.events_read : 0;
+    return e == 0 && !has_first ? make_piece(a) : e;
+}
+
+static int begin(struct bars *a)
+{
+    struct making *m = &a->making;
+    int e;
+
+    a->request = *a->wanted->request;
+    a->from_ns = a->query->from_ns;
+    a->to_ns = a->query->to_ns;
+    a->giving = (struct giving){ .making = m, .now_ns = clock_unix_ns() };
+    m->request = &a->request;
+    m->names_symbols = a->query->symbols > 0;
+    e = take_rules(a);
+    if (e == -ERESTART)
+        e = take_table(a);
+    e = e ?: pieces_begin(&a->pieces, whole(a)) ?: make_piece(a) ?: look_ahead(a);
+    if (e == 0)
+        take_piece(a, &a->giving);
+    a->events = m->result->events;
+    return e;
+}
+
+/* --- the answer ------------------------------------------------------------------------------- */
+
+static int give_all(struct bars *a)
+{
+    struct making *m = whole(a);
+    int e = giving_run(&a->giving, a->wanted);
+
+    while (e == 0 && !pieces_is_last(&a->pieces)) {
+        e = pieces_next(&a->pieces, whole(a), m->set.ordered) ?: make_piece(a);
+        if (e != 0)
+            return e;
+        a->events += m->result->events;
+        take_piece(a, &a->giving);
+        e = giving_run(&a->giving, a->wanted);
+    }
+    return e;
+}
+
+static struct query_result notes_of(const struct query_result *r)
+{
+    return (struct query_result){ .from_cuts_bar = r->from_cuts_bar,
+                                  .to_cuts_bar = r->to_cuts_bar,
+                                  .bars_from_ns = r->bars_from_ns,
+                                  .bars_to_ns = r->bars_to_ns,
+                                  .bar_warnings = r->bar_warnings,
+                                  .date_doubt = r->date_doubt };
+}
+
+/* Gives more bars. The headers of an HTTP response are gone by now, so a new note is an error. It
+ * takes indexes that have changed since look_ahead(). */
+static int go_on(struct bars *a)
+{
+    const struct query_result *now = a->making.result, *before = &a->notes;
+    const int e = give_all(a);
+
+    if (e < 0 ||
+        (now->from_cuts_bar == before->from_cuts_bar && now->to_cuts_bar == before->to_cuts_bar &&
+         now->bar_warnings == before->bar_warnings && now->date_doubt == before->date_doubt))
+        return e;
+    return text_fail(a->making.error, BARS_ERROR_BYTES, -EAGAIN,
+                     "these bars need a warning that was not known at their beginning: ask again");
+}
+
+void bars_free(struct bars *a)
+{
+    if (a == NULL)
+        return;
+    making_fini(&a->making);
+    pieces_fini(&a->pieces);
+    calendar_set_fini(&a->built_in);
+    zone_close(a->zone);
+    free(a);
+}
+
 int bars_answer(struct parts *p, const struct query *q, const struct bars_wanted *wanted,
                 struct query_result *ret, char error[BARS_ERROR_BYTES])
 {
-    enum bars_conditions table = CONDITIONS_NOT_SET;
-    const int e = attempt(p, q, wanted, &table, ret, error);
+    const bool has_begun = wanted->state != NULL && *wanted->state != NULL;
+    struct bars *a = has_begun ? *wanted->state : calloc(1, sizeof *a);
+    int e;
 
-    return e == -ERESTART ? attempt(p, q, wanted, &table, ret, error) : e;
+    *ret = has_begun ? a->notes : (struct query_result){ 0 };
+    error[0] = '\0';
+    if (a == NULL)
+        return -ENOMEM;
+    a->query = q;
+    a->wanted = wanted;
+    a->events = 0;
+    a->making.parts = p;
+    a->making.setting = wanted->setting;
+    a->making.result = ret;
+    a->making.error = error;
+    e = has_begun ? go_on(a) : begin(a) ?: give_all(a);
+    a->notes = notes_of(ret);
+    ret->events = a->events;
+    ret->cut = e > 0 && wanted->state != NULL && !ret->late && !ret->full &&
+               !giving_is_at_limit(&a->giving);
+    if (wanted->state != NULL)
+        *wanted->state = ret->cut ? a : NULL;
+    if (!ret->cut)
+        bars_free(a);
+    return MIN(e, 0);
 }

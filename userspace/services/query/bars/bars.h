@@ -2,8 +2,8 @@
  * bars.h - answers a request for bars (docs/read/bars.md).
  *
  * Thread:  any, as query.h.
- * Memory:  as bar_set.h, and 400 bytes for each cancel or correction.
- * Errors:  those of query.h; -EINVAL and -E2BIG with a sentence.
+ * Memory:  that of one piece (pieces.h), and 400 bytes for each cancel or correction.
+ * Errors:  those of query.h; -EINVAL and -EAGAIN with a sentence.
  */
 #ifndef SLUICE_STORE_BARS_BARS_H
 #define SLUICE_STORE_BARS_BARS_H
@@ -15,6 +15,7 @@
 
 #define BARS_ERROR_BYTES 512u
 
+struct bars;
 struct calendar_set;
 
 /* Finds the setting bars.conditions, which can take long. Returns 0 or a negative errno. */
@@ -30,10 +31,16 @@ struct bars_wanted {
     int (*each)(void *arg, const struct bar_out *bar);
     void *arg;
     struct bars_setting setting;
+    /* It begins as NULL. If each() ends a call, the result is `cut`, and the next call with the
+     * same state continues there. NULL: there is one call. */
+    struct bars **state;
 };
 
-/* q chooses the events, but not their type. If it ends late or full, there are no bars. */
+/* q chooses the events, but not their type. The result of the first call has the warnings and cuts
+ * of the whole answer. After an error, or if it ends late or full, some bars may have been given. */
 int bars_answer(struct parts *p, const struct query *q, const struct bars_wanted *wanted,
                 struct query_result *ret, char error[BARS_ERROR_BYTES]);
+
+void bars_free(struct bars *b); /* safe on NULL */
 
 #endif

@@ -14,18 +14,28 @@
 #include "proto/event.pb.h"
 #include "query/index/format/fields.h"
 
-void making_fini(struct making *m)
+void making_clear(struct making *m)
 {
-    bar_set_fini(&m->set);
+    bar_set_clear(&m->set);
     names_fini(&m->symbols);
-    names_fini(&m->names);
     amendments_fini(&m->changes);
-    free(m->stale);
     free(m->cover.at);
+    m->cover = (struct bar_cover){ 0 };
     for (uint32_t i = 0; i < m->stored_n; i++)
         free(m->stored[i].venue);
-    free(m->stored);
+    m->stales = m->stored_n = m->stored_keys = 0;
+    m->has_hidden_trades = m->continues_stored = m->has_stored_venues = false;
     feeds_fini(&m->feeds);
+    m->feeds = (struct feeds){ 0 };
+}
+
+void making_fini(struct making *m)
+{
+    making_clear(m);
+    bar_set_fini(&m->set);
+    names_fini(&m->names);
+    free(m->stale);
+    free(m->stored);
 }
 
 /* --- an event --------------------------------------------------------------------------------- */
@@ -122,6 +132,19 @@ struct dated_range making_range(const struct making *m, const struct calendar *c
     return r;
 }
 
+struct period making_days(const struct making *m, uint64_t ns)
+{
+    struct period all = { .from_ns = ns, .until_ns = ns };
+
+    for (uint32_t i = 0; i < (m->calendar != NULL ? 1 : m->calendars->n); i++) {
+        const struct period day = periods_day(m->calendar ?: m->calendars->calendar[i], ns);
+
+        all.from_ns = MIN(all.from_ns, day.from_ns);
+        all.until_ns = MAX(all.until_ns, day.until_ns);
+    }
+    return all;
+}
+
 uint32_t making_date(const struct making *m, uint64_t ns, uint64_t length_ns)
 {
     const struct zone *z = m->periods.zone;
@@ -200,6 +223,14 @@ int making_stale(struct making *m, uint32_t symbol, uint64_t ns)
 }
 
 /* --- parts ------------------------------------------------------------------------------------ */
+
+int making_look_at_clock(const struct making *m)
+{
+    if (m->query.stop != NULL && *m->query.stop)
+        return -ECANCELED;
+    m->result->late = m->query.deadline_ns > 0 && clock_monotonic_ns() > m->query.deadline_ns;
+    return m->result->late;
+}
 
 int making_run(struct making *m, const struct query *q, int (*work)(struct making *m, void *arg),
                void *arg)

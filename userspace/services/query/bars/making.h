@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "proto/admin.pb.h"
+#include "proto/event.pb.h"
 #include "query/bars/amendments.h"
 #include "query/bars/bar_set.h"
 #include "query/bars/bars.h"
@@ -59,7 +60,8 @@ struct stale_minute {
 struct making {
     struct parts *parts;
     const sluice_v1_QueryRequest *request;
-    struct query query;       /* for the type of the bars; it may begin before from_ns */
+    /* The query of the current piece, for the type of the bars. It may begin before from_ns. */
+    struct query query;
     uint64_t from_ns;         /* the earliest beginning of the range in any calendar */
     struct dated_range asked; /* it has dates only if the bars have whole days */
     struct query_result *result;
@@ -75,12 +77,20 @@ struct making {
     enum bars_conditions chosen; /* by the setting */
     uint32_t listing_venue;      /* UINT32_MAX: none */
 
-    struct names symbols, names; /* names: sources and venues */
+    /* What stored bars depend on, and a piece cannot tell from its own query. */
+    bool names_symbols;     /* the request does */
+    bool answer_has_trades; /* false also if the piece is the whole answer */
+    enum { TRADED_UNKNOWN, TRADED_NEVER, TRADED_SOMETIME } window_symbol;
+
+    struct names names; /* sources and venues */
     uint32_t symbol_hint, source_hint, venue_hint;
     struct period period; /* the one that was found last */
     const struct calendar *period_calendar;
     struct periods_cursor cursor;
     struct dated_range range; /* making_range() of that calendar */
+
+    /* making_clear() empties these after each piece. */
+    struct names symbols;
     struct changes changes;
     bool has_hidden_trades; /* which release 0.3 has put into the indexes' kinds of amendments */
     struct stale_minute *stale;
@@ -108,9 +118,46 @@ static inline bool making_continues(const struct making *m, uint32_t symbol)
     return m->request->bar_with_stored || (symbol < m->stored_n && m->stored[symbol].has_trades);
 }
 
+static inline bool making_takes_ticks(const struct making *m)
+{
+    return m->request->types_count == 0 || m->request->types[0] != sluice_v1_EventType_BAR;
+}
+
+static inline bool making_takes_stored(const struct making *m)
+{
+    return !making_takes_ticks(m) ||
+           (m->request->types_count == 0 && m->query.type[0] == sluice_v1_EventType_TRADE);
+}
+
+/* Are the periods days of UTC, which the user has not chosen? */
+static inline bool making_assumes_utc(const struct making *m)
+{
+    return m->periods.zone == NULL && m->periods.sessions == 0 && periods_are_days(&m->periods);
+}
+
+/* Was this bar made of those? A stored bar of whole days brings its own day. */
+static inline bool making_has_assumed_utc(const struct making *m, const struct bar *b)
+{
+    return making_assumes_utc(m) && !b->is_of_dates && !b->is_whole;
+}
+
+/* The calendars that the periods may have. Without sessions there is one, which may be NULL. */
+static inline uint32_t making_calendars(const struct making *m)
+{
+    return m->periods.sessions != 0 && m->calendar == NULL ? m->calendars->n : 1;
+}
+
+static inline const struct calendar *making_calendar(const struct making *m, uint32_t i)
+{
+    return m->periods.sessions != 0 && m->calendar == NULL ? m->calendars->calendar[i]
+                                                           : m->calendar;
+}
+
 /* --- making.c --- */
 
 void making_fini(struct making *m);
+/* Forgets a piece, and keeps the memory of its bars. */
+void making_clear(struct making *m);
 
 /* which: the field of the event that has the detail. Returns 1, 0 if it has none, or -ENOMEM. */
 int making_detail(struct making *m, const struct event_out *event, uint32_t which,
@@ -124,6 +171,8 @@ int making_venue(struct making *m, const struct detail *d, uint32_t field, uint3
                  const struct calendar **ret_calendar);
 /* The range for the events of a calendar. A date is the beginning of that day of the bars. */
 struct dated_range making_range(const struct making *m, const struct calendar *c);
+/* The time that has the day of this moment in each calendar. The query needs a calendar. */
+struct period making_days(const struct making *m, uint64_t ns);
 /* The date of a stored bar, or 0 if it has none or the query has sessions. */
 uint32_t making_date(const struct making *m, uint64_t ns, uint64_t length_ns);
 /* Finds the period of a moment as m->period, and the calendar's range as m->range. */
@@ -138,6 +187,8 @@ int making_currency(const struct making *m, struct bar *b, uint32_t currency);
 /* Notes that the trades of this minute have to be read one by one. */
 int making_stale(struct making *m, uint32_t symbol, uint64_t ns);
 
+/* Returns 0, 1 if the query is late, or -ECANCELED. */
+int making_look_at_clock(const struct making *m);
 /* Calls work() with m->run for the query, and again if the log's files have changed meanwhile. */
 int making_run(struct making *m, const struct query *q, int (*work)(struct making *m, void *arg),
                void *arg);
@@ -159,6 +210,10 @@ bool making_may_have_bars(struct parts *p, const struct query *q);
 
 /* amendments.c: finds the changes, and their stale minutes. */
 int amendments_find(struct making *m);
+/* stored.c: the query that finds all stored bars that may count, and some more. */
+struct query stored_query(const struct making *m);
+/* stored.c: has m->query any trade in the range? */
+int stored_has_trades(struct making *m, bool *ret);
 /* stored.c: may the query have stored bars? If not, it needs neither of their steps. */
 bool stored_may_count(struct making *m);
 /* stored.c: finds the symbols with trades, and m->cover. */

@@ -427,7 +427,7 @@ static bool is_in_range(const struct making *m, const struct stored *s)
 static bool is_left_out(const struct making *m, const struct stored *s)
 {
     return !m->request->bar_with_stored && !divides_periods(m, s) &&
-           (m->query.symbols > 0 ? s->is_continued : m->continues_stored);
+           (m->names_symbols ? s->is_continued : m->continues_stored);
 }
 
 static int on_bar(void *arg, const struct event_out *event)
@@ -512,32 +512,41 @@ static int read_bars(struct joining *j)
     if (m->continues_stored && periods_are_days(&m->periods) && m->asked.to_date == 0)
         m->query.to_ns += MIN(UINT64_MAX - m->query.to_ns, DAY_NS);
     m->query.from_ns = j->query.from_ns;
-    m->query.to_ns = MAX(m->query.to_ns, m->asked.to_ns); /* for bars without a date */
+    if (periods_are_days(&m->periods)) /* for bars without a date */
+        m->query.to_ns = MAX(m->query.to_ns, m->asked.to_ns);
     e = e ?: making_run(m, &m->query, narrow, &j->query) ?: making_events(m, &j->query, on_bar, j);
-    m->result->date_doubt = j->dates.doubt;
+    m->result->date_doubt = m->result->date_doubt ?: j->dates.doubt;
     return e;
 }
 
-/* It counts whole minutes and ignores the pattern, so that summaries can answer. A daily bar of the
- * range may have a timestamp up to a day outside it. */
-bool stored_may_count(struct making *m)
+/* It has whole minutes and no pattern, so that summaries can answer. A daily bar of the range may
+ * have a timestamp up to a day outside it. */
+struct query stored_query(const struct making *m)
 {
     const uint64_t around_ns = periods_are_days(&m->periods) ? DAY_NS : 0;
     struct query q = m->query;
-    struct query_result result = { 0 };
-    struct query_count *counts = NULL;
-    size_t n = 0;
-    int e;
 
     q.type[0] = sluice_v1_EventType_BAR;
     q.from_ns = m->from_ns - MIN(m->from_ns, around_ns);
     q.from_ns -= q.from_ns % INDEX_MINUTE_NS;
-    q.to_ns = MAX(q.to_ns, m->asked.to_ns);
+    if (periods_are_days(&m->periods))
+        q.to_ns = MAX(q.to_ns, m->asked.to_ns);
     q.to_ns = q.to_ns < UINT64_MAX - 2 * DAY_NS ? roundup(q.to_ns + around_ns, INDEX_MINUTE_NS)
                                                 : UINT64_MAX;
     q.match = NULL;
     q.hole = NULL;
     q.events_read_max = 0;
+    return q;
+}
+
+bool stored_may_count(struct making *m)
+{
+    const struct query q = stored_query(m);
+    struct query_result result = { 0 };
+    struct query_count *counts = NULL;
+    size_t n = 0;
+    int e;
+
     if (!making_may_have_bars(m->parts, &q))
         return false;
     e = query_counts(m->parts, &q, GROUP_NONE, &counts, &n, &result);
@@ -545,30 +554,57 @@ bool stored_may_count(struct making *m)
     return e < 0 || result.late || result.events > 0;
 }
 
-static int find_traded(struct making *m)
+/* The counts are to be freed, also after an error. */
+static int count_trades(struct making *m, enum query_group group, struct query_count **counts,
+                        size_t *n)
 {
     struct query q = m->query;
     struct query_result result = { 0 };
+
+    q.from_ns = m->from_ns;
+    q.events_read_max = 0;
+    const int e = query_counts(m->parts, &q, group, counts, n, &result);
+
+    m->result->late = result.late;
+    return e ?: result.late;
+}
+
+int stored_has_trades(struct making *m, bool *ret)
+{
+    struct query_count *counts = NULL;
+    size_t n = 0;
+    const int e = count_trades(m, GROUP_NONE, &counts, &n);
+
+    free(counts);
+    if (e == 0)
+        *ret = n > 0;
+    return e;
+}
+
+static int note_traded(struct making *m, const struct query_name *name)
+{
+    const int64_t number = names_get(&m->symbols, 0, name->text, strlen(name->text));
+    struct stored_symbol *symbol = number >= 0 ? stored_symbol(m, (uint32_t)number) : NULL;
+
+    if (symbol == NULL)
+        return -ENOMEM;
+    symbol->has_trades = m->continues_stored = true;
+    return 0;
+}
+
+static int find_traded(struct making *m)
+{
     struct query_count *counts = NULL;
     size_t n = 0;
     int e;
 
-    q.from_ns = m->from_ns;
-    q.events_read_max = 0;
-    e = query_counts(m->parts, &q, GROUP_SYMBOL, &counts, &n, &result);
-    for (size_t i = 0; e == 0 && i < n; i++) {
-        const int64_t number =
-            names_get(&m->symbols, 0, counts[i].name.text, strlen(counts[i].name.text));
-        struct stored_symbol *symbol = number >= 0 ? stored_symbol(m, (uint32_t)number) : NULL;
-
-        if (symbol != NULL)
-            symbol->has_trades = true;
-        e = symbol != NULL ? 0 : -ENOMEM;
-    }
+    if (m->window_symbol != TRADED_UNKNOWN)
+        return m->window_symbol == TRADED_SOMETIME ? note_traded(m, &m->query.symbol[0]) : 0;
+    e = count_trades(m, GROUP_SYMBOL, &counts, &n);
+    for (size_t i = 0; e == 0 && i < n; i++)
+        e = note_traded(m, &counts[i].name);
     free(counts);
-    m->continues_stored = n > 0;
-    m->result->late = result.late;
-    return e ?: result.late;
+    return e;
 }
 
 /* An unfinished bar covers a part of a minute, whose trades then have to be read. */
@@ -593,8 +629,8 @@ int stored_cover(struct making *m)
     struct joining j = { .making = m, .query = m->query, .finds_cover = true };
     int e;
 
-    m->continues_stored = m->request->bar_with_stored;
-    e = m->continues_stored ? 0 : find_traded(m);
+    m->continues_stored = m->request->bar_with_stored || m->answer_has_trades;
+    e = m->request->bar_with_stored ? 0 : find_traded(m);
     if (e == 0 && m->continues_stored)
         e = read_bars(&j);
     m->query.from_ns = from_ns; /* read_bars() has widened the range */

@@ -100,10 +100,12 @@ static int on_count(void *arg, const sluice_v1_QueryCount *count)
 
 static int on_bar(void *arg, const struct bar_out *bar)
 {
+    struct admin_query *q = arg;
     sluice_v1_QueryBar message;
 
     bar_to_message(&message, bar);
-    return put(arg, ADMIN_BODY_QUERY_BAR, sluice_v1_QueryBar_fields, &message);
+    return put(q, ADMIN_BODY_QUERY_BAR, sluice_v1_QueryBar_fields, &message)
+               ?: relay_pass(&q->relay);
 }
 
 /* A file begins only with its first row or its end, so that a refused query writes nothing. */
@@ -140,7 +142,7 @@ static int write_bar(void *arg, const struct bar_out *bar)
 {
     struct admin_query *q = arg;
 
-    return budget_check(0) ?: begin_file(q) ?: export_bar(q->export, bar);
+    return begin_file(q) ?: export_bar(q->export, bar) ?: relay_pass(&q->relay);
 }
 
 /* After the last slice. An answer that finish() refuses leaves its file without an end. */

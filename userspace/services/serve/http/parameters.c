@@ -432,7 +432,7 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct watch_list *ret_watch,
     ret_output->assumes_zone = r.assumes_zone;
     events = ret->what == sluice_v1_QueryRequest_What_EVENTS;
     /* Only events as JSON can say that more follow. All other answers would be cut silently. */
-    is_export = events && ret_output->format > FORMAT_JSON;
+    is_export = (events || route == ROUTE_BARS) && ret_output->format > FORMAT_JSON;
     if (events && !is_export && !r.has_limit && route == ROUTE_EVENTS)
         ret->limit = PARAMETERS_LIMIT;
     if (ret->timeout_ms == 0)

@@ -8,7 +8,7 @@
  *
  * Parquet and Arrow come in whole row groups and record batches, so their slices are larger.
  *
- * Only JSON can say that rows are missing, so an answer of another form that could not be completed
+ * Only events as JSON can say that rows are missing, so any other answer that could not be completed
  * ends with a reset, which HTTP clients report as an error. A hole in the log (tiers.h) is named
  * in the member "lost", and in a header if the first slice has met it.
  */
@@ -119,7 +119,7 @@ static int on_bar(void *arg, const struct bar_out *bar)
     struct query_stream *q = arg;
 
     q->sent++;
-    return budget_check(0) ?: export_bar(q->export, bar);
+    return export_bar(q->export, bar) ?: relay_pass(&q->relay);
 }
 
 /* Waits for the barrier, or checks the lag, if the request asks for that. */
@@ -438,7 +438,7 @@ static void finish(struct query_stream *q, struct http_connection *c)
     const char *first_code = list_warnings(q, "\",\"", codes);
     const struct tiers_hole *hole = q->query.hole;
 
-    if (q->output.format != FORMAT_JSON) {
+    if (q->output.format != FORMAT_JSON || (!is_complete(q) && !market_can_continue(r))) {
         if (is_complete(q))
             http_end(c);
         else

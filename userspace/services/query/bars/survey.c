@@ -1,0 +1,285 @@
+/*
+ * survey.c - see survey.h. It reads only kinds and counts by minute, which a summary has, too. It
+ * ignores the pattern, and events that are cancelled or only partly withdrawn.
+ */
+#include "query/bars/survey.h"
+
+#include <errno.h>
+
+#include "base/alloc.h"
+#include "proto/event.pb.h"
+
+#define SYMBOL_BARS 4u /* a symbol needs as much memory as so many bars */
+
+/* A wanted kind of the current part. */
+struct kind {
+    uint32_t source, currency; /* as of struct surveyed */
+    bool is_special;
+};
+
+struct surveying {
+    struct survey *survey;
+    struct making *making;
+    const struct query_name *after;
+    uint32_t symbols_max;
+    struct names names; /* give the numbers of survey->at */
+    /* The current part: */
+    const struct opened *part;
+    uint64_t from_ns, to_ns;
+    struct outlook common; /* what holds for all of its symbols */
+    struct kind *kind;
+    uint32_t kinds_room;
+    struct index_cache cache;
+};
+
+void outlook_add(struct outlook *sum, const struct outlook *more)
+{
+    sum->bars += more->bars;
+    sum->from_ns = MIN(sum->from_ns, more->from_ns);
+    sum->to_ns = MAX(sum->to_ns, more->to_ns);
+    sum->warnings |= more->warnings;
+    sum->has_stored |= more->has_stored;
+    sum->has_rivals |= more->has_rivals;
+    sum->may_be_refused |= more->may_be_refused;
+}
+
+void survey_fini(struct survey *s)
+{
+    watch_list_fini(&s->symbols);
+    free(s->at);
+    *s = (struct survey){ 0 };
+}
+
+/* --- the list --------------------------------------------------------------------------------- */
+
+static int by_name(const void *a, const void *b, void *names)
+{
+    const struct name *name = names;
+
+    return memcmp(name[*(const uint32_t *)a].text, name[*(const uint32_t *)b].text,
+                  NAMES_BYTES_MAX);
+}
+
+/* Sorts the symbols into the survey's list, and drops those that it has no room for. */
+static int list_first(struct surveying *y)
+{
+    const uint32_t all = y->names.n, n = MIN(all, y->symbols_max);
+    uint32_t *order = malloc((all + 1) * sizeof *order);
+    struct survey first = { .symbols = { calloc(n + 1, sizeof *first.symbols.at), n, n + 1 },
+                            .at = malloc((n + 1) * sizeof *first.at),
+                            .room = n + 1,
+                            .has_more = y->survey->has_more || n < all };
+    const int e = order != NULL && first.symbols.at != NULL && first.at != NULL ? 0 : -ENOMEM;
+
+    for (uint32_t i = 0; e == 0 && i < all; i++)
+        order[i] = i;
+    if (e == 0)
+        qsort_r(order, all, sizeof *order, by_name, y->names.at);
+    for (uint32_t i = 0; e == 0 && i < n; i++) {
+        const struct name *name = &y->names.at[order[i]];
+
+        memcpy(first.symbols.at[i].text, name->text, name->bytes);
+        first.at[i] = y->survey->at[order[i]];
+    }
+    free(order);
+    survey_fini(y->survey);
+    *y->survey = first;
+    names_fini(&y->names);
+    return e;
+}
+
+/* Makes room for more symbols. From now on, those behind the list's last one are left out. */
+static int keep_first(struct surveying *y)
+{
+    const struct watch_list *list = &y->survey->symbols;
+    int64_t e = list_first(y);
+
+    for (uint32_t i = 0; e >= 0 && i < list->n; i++)
+        e = names_get(&y->names, 0, list->at[i].text, strlen(list->at[i].text));
+    return (int)MIN(e, 0);
+}
+
+static bool is_wanted(const struct surveying *y, const struct index_symbol *symbol)
+{
+    const struct watch_list *list = &y->survey->symbols;
+
+    return (y->after == NULL || memcmp(symbol->name, y->after->text, sizeof symbol->name) > 0) &&
+           (!y->survey->has_more ||
+            memcmp(symbol->name, list->at[list->n - 1].text, sizeof symbol->name) <= 0);
+}
+
+static int find_symbol(struct surveying *y, const struct index_symbol *symbol,
+                       struct surveyed **ret)
+{
+    struct survey *s = y->survey;
+    const uint32_t known = y->names.n;
+    const int64_t number = names_get(&y->names, 0, symbol->name, symbol->name_bytes);
+
+    if (number < 0 || !ALLOC_GROW(s->at, s->room, y->names.n))
+        return -ENOMEM;
+    *ret = &s->at[number];
+    if (number == known)
+        **ret = (struct surveyed){ .outlook = { .bars = SYMBOL_BARS, .from_ns = UINT64_MAX } };
+    return 0;
+}
+
+/* --- a part ----------------------------------------------------------------------------------- */
+
+/* As making_conditions(), but a table is left to the piece that needs it. */
+static int are_conditions_open(struct making *m)
+{
+    const int e = making_conditions(m);
+
+    return e == -ERESTART ? 0 : e;
+}
+
+static int take_trades(const struct surveying *y, struct surveyed *s, const struct kind *kind)
+{
+    const int is_open = kind->is_special ? are_conditions_open(y->making) : 0;
+
+    if (is_open > 0) /* if it is not a warning, it is the most common refusal */
+        s->outlook.warnings |= 1u << BARS_CONDITIONS_IGNORED;
+    s->source = s->source ?: kind->source;
+    s->currency = s->currency ?: kind->currency;
+    s->outlook.has_rivals |= s->source != kind->source && y->making->query.sources == 0;
+    s->outlook.may_be_refused |=
+        s->outlook.has_rivals || (kind->currency != 0 && kind->currency != s->currency);
+    return MIN(is_open, 0);
+}
+
+/* Periods are counted from 1970 here, whatever the zone and the sessions. */
+static void take_count(const struct periods *p, struct surveyed *s, const struct index_count *count)
+{
+    const uint64_t length_s = (uint64_t)p->length_s, ns = count->minute * INDEX_MINUTE_NS;
+
+    if (length_s < 60) {
+        s->outlook.bars += MIN(count->events, (59 + (uint32_t)length_s) / (uint32_t)length_s);
+    } else {
+        const uint64_t period = count->minute * 60 / length_s / MAX(28 * p->months, 1) + 1;
+
+        s->outlook.bars += period != s->period;
+        s->period = period;
+    }
+    s->outlook.from_ns = MIN(s->outlook.from_ns, ns);
+    s->outlook.to_ns = MAX(s->outlook.to_ns, ns + MIN(INDEX_MINUTE_NS, UINT64_MAX - ns));
+}
+
+static int survey_row(void *arg, uint32_t row)
+{
+    struct surveying *y = arg;
+    const bool of_trades = y->making->run.query->type[0] == sluice_v1_EventType_TRADE;
+    const uint64_t first = y->from_ns / INDEX_MINUTE_NS, last = (y->to_ns - 1) / INDEX_MINUTE_NS;
+    uint32_t taken = UINT32_MAX; /* the kind of the count before */
+    struct surveyed *s = NULL;
+    struct index_symbol symbol;
+    struct index_count count;
+    struct index_list l;
+    int e = y->names.n >= 2 * y->symbols_max ? keep_first(y) : 0;
+
+    e = e ?: index_get_symbol_next(y->part->index, &y->cache, row, &symbol);
+    if (e < 0 || !is_wanted(y, &symbol))
+        return e;
+    e = index_counts_open(&l, y->part->index, row);
+    while (e >= 0 && (e = index_counts_next(&l, &count)) == 1 && count.minute <= last) {
+        if (count.minute < first || !opened_wants(y->part, count.kind))
+            continue;
+        if (s == NULL && (e = find_symbol(y, &symbol, &s)) < 0)
+            break;
+        take_count(&y->making->periods, s, &count);
+        if (of_trades && count.kind != taken)
+            e = take_trades(y, s, &y->kind[count.kind]);
+        taken = count.kind;
+    }
+    if (s != NULL)
+        outlook_add(&s->outlook, &y->common);
+    return MIN(e, 0);
+}
+
+/* An index without traits may hide anything. ticks.c reads its trades, or warns. */
+static int take_old_index(struct surveying *y)
+{
+    struct making *m = y->making;
+    const int e = making_conditions(m);
+
+    y->common.may_be_refused = true;
+    if (e == 1 && m->chosen == CONDITIONS_NOT_LISTED)
+        y->common.warnings |= 1u << BARS_CONDITIONS_IGNORED;
+    if (e != -ERESTART && part_has_frames(y->part->part) && m->periods.length_s % 60 == 0 &&
+        !m->request->bar_vwap && m->request->bar_conditions[0] == '\0' && m->query.match == NULL)
+        y->common.warnings |= 1u << BARS_UNCHECKED;
+    return e == -ERESTART ? 0 : MIN(e, 0);
+}
+
+static int take_kinds(struct surveying *y)
+{
+    const struct index *x = y->part->index;
+
+    if (!ALLOC_GROW(y->kind, y->kinds_room, x->header.kinds))
+        return -ENOMEM;
+    for (uint32_t i = 0; i < x->header.kinds; i++) {
+        struct index_kind kind;
+
+        if (!opened_wants(y->part, i))
+            continue;
+        const int64_t source =
+            index_get_kind(x, i, &kind)
+                ?: names_get(&y->making->names, 0, kind.source, kind.source_bytes);
+
+        if (source < 0)
+            return (int)source;
+        y->kind[i] =
+            (struct kind){ (uint32_t)source + 1, kind.currency, (kind.flags & KIND_SPECIAL) != 0 };
+    }
+    return index_has_traits(x) ? 0 : take_old_index(y);
+}
+
+static int survey_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
+{
+    struct surveying *y = arg;
+    struct making *m = y->making;
+    const uint8_t type = m->run.query->type[0];
+
+    if (!opened_wants_any(o))
+        return 0;
+    y->part = o;
+    y->from_ns = from_ns;
+    y->to_ns = to_ns;
+    y->cache.number = 0;
+    y->common = OUTLOOK_EMPTY;
+    y->common.has_stored = type == sluice_v1_EventType_BAR;
+    if (making_assumes_utc(m)) {
+        y->common.warnings = 1u << BARS_UTC_DAYS;
+        y->common.may_be_refused = true;
+    }
+    return (type == sluice_v1_EventType_TRADE ? take_kinds(y) : 0)
+               ?: making_rows(m, o, survey_row, y);
+}
+
+/* If the run begins again, some bars count twice, which an estimate can bear. */
+static int survey_all(struct making *m, void *arg)
+{
+    return run_aggregate(&m->run, &(struct aggregate){ .add = survey_part, .arg = arg });
+}
+
+int survey_make(struct survey *s, struct making *m, const struct query_name *after,
+                uint32_t symbols_max)
+{
+    struct surveying y = { .survey = s, .making = m, .after = after, .symbols_max = symbols_max };
+    struct query q = m->query;
+    int e = 0;
+
+    assert(symbols_max > 0);
+    survey_fini(s);
+    q.match = NULL;
+    q.amendments = AMENDMENTS_TOO; /* see making.has_hidden_trades */
+    if (making_takes_ticks(m))
+        e = making_run(m, &q, survey_all, &y);
+    q = stored_query(m);
+    q.hole = m->query.hole;
+    if (e == 0 && making_takes_stored(m) && making_may_have_bars(m->parts, &q))
+        e = making_run(m, &q, survey_all, &y);
+    e = e ?: list_first(&y);
+    names_fini(&y.names);
+    free(y.kind);
+    return e;
+}
