@@ -12,6 +12,7 @@
 #include <inttypes.h>
 
 #include "base/digits.h"
+#include "base/job/pool.h"
 #include "base/protobuf/wire.h"
 #include "event/event_view.h"
 #include "proto/event.pb.h"
@@ -348,6 +349,41 @@ static void record_batches_and_row_groups_end_at_the_same_rows(void **state)
     }
 }
 
+/* Returns a Parquet file with several row groups, or with `is_cut` only its beginning. */
+static struct buffer write_groups(bool is_cut)
+{
+    const struct export_options o = { EXPORT_PARQUET, .columns = "time,symbol,price" };
+    struct round *r = begin_round(0);
+    static struct writer w;
+
+    r->odd_one_in = 0;
+    assert_true(open_writer(&w, &o, false));
+    make(r, &r->events, sluice_v1_EventType_TRADE, ROWS);
+    for (unsigned i = 0; i < 300; i++) {
+        r->events.detail[sluice_v1_Trade_price_tag].number[i] = i;
+        assert_int_equal(add_vectors(w.export, r, false), 0);
+    }
+    assert_int_equal(export_end(w.export, !is_cut), 0);
+    export_close(w.export);
+    return w.out;
+}
+
+static void the_pool_changes_no_byte_of_parquet(void **state)
+{
+    struct buffer alone = write_groups(false), helped, cut;
+
+    pool_start(3);
+    helped = write_groups(false);
+    cut = write_groups(true);
+    pool_stop();
+    assert_int_equal(helped.bytes, alone.bytes);
+    assert_memory_equal(helped.data, alone.data, alone.bytes);
+    assert_true(cut.bytes > 4 && memcmp(cut.data + cut.bytes - 4, "PAR1", 4) != 0);
+    buffer_fini(&alone);
+    buffer_fini(&helped);
+    buffer_fini(&cut);
+}
+
 static void columns_that_need_more_than_vectors_say_so(void **state)
 {
     static const struct {
@@ -403,6 +439,7 @@ int main(void)
         cmocka_unit_test(vectors_give_the_same_text_as_events),
         cmocka_unit_test(vectors_give_the_same_arrow_and_parquet_as_events),
         cmocka_unit_test(record_batches_and_row_groups_end_at_the_same_rows),
+        cmocka_unit_test(the_pool_changes_no_byte_of_parquet),
         cmocka_unit_test(columns_that_need_more_than_vectors_say_so),
         cmocka_unit_test(digits_are_those_of_printf),
     };

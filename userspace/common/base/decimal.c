@@ -36,6 +36,13 @@ char *digits_put_parts(char *to, unsigned __int128 whole, uint64_t part)
     return to;
 }
 
+char *digits_put_long(char *to, uint64_t n, unsigned scale)
+{
+    const uint64_t unit = decimal_power(scale);
+
+    return digits_put_parts(to, n / unit, n % unit * decimal_power(DECIMAL_SCALE_MAX - scale));
+}
+
 const char *decimal_price_text(char ret[DECIMAL_TEXT_BYTES], __int128 price)
 {
     const unsigned __int128 all = price < 0 ? -(unsigned __int128)price : (unsigned __int128)price;

@@ -57,12 +57,15 @@ static inline char *digits_store_fraction(char *to, uint64_t digits)
 /* Writes whole + part / 10^18 in its shortest form. */
 char *digits_put_parts(char *to, unsigned __int128 whole, uint64_t part);
 
+/* The slow way of digits_put_scaled(). */
+char *digits_put_long(char *to, uint64_t n, unsigned scale);
+
 /* Writes n / 10^scale in its shortest form: 187.5, 0.01, 300. The scale is at most 18. */
-static inline char *digits_put_scaled(char *to, uint64_t n, unsigned scale)
+__attribute__((always_inline)) static inline char *digits_put_scaled(char *to, uint64_t n,
+                                                                     unsigned scale)
 {
     if (__builtin_expect(n >= DIGITS_EIGHT || scale >= 8, 0))
-        return digits_put_parts(to, n / decimal_power(scale),
-                                n % decimal_power(scale) * decimal_power(DECIMAL_SCALE_MAX - scale));
+        return digits_put_long(to, n, scale);
     const uint64_t digits = digits_split((uint32_t)n);
     const unsigned zeros = (unsigned)__builtin_ctzll(digits | 1ull << 8 * (7 - scale)) / 8;
 

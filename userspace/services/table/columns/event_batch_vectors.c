@@ -100,15 +100,22 @@ INLINE bool put_texts(struct column_vector *v, struct source in, uint32_t n, boo
     for (uint32_t i = 0; i < n; i++) {
         const size_t bytes = is_there(&in, i) ? in.number[i] : 0;
 
-        if (end + bytes >= v->text_room && !column_grow_text(v, end + bytes))
-            return false;
-        uint8_t *const to = v->text + end;
-
-        for (size_t at = 0; at < bytes; at += 16)
-            memcpy(to + at, in.text[i] + at, 16);
         end += bytes;
         offset[i + 1] = (uint32_t)end;
         zero |= bytes == 0;
+    }
+    if (end >= v->text_room && !column_grow_text(v, end))
+        return false;
+    uint8_t *to = v->text + begin;
+
+    for (uint32_t i = 0; end > begin && i < n; i++) {
+        const size_t bytes = is_there(&in, i) ? in.number[i] : 0;
+
+        if (bytes > 16)
+            memcpy(to, in.text[i], bytes);
+        else if (bytes > 0)
+            memcpy(to, in.text[i], 16);
+        to += bytes;
     }
     *has_zero = zero;
     return !has_unusual_text(v->text + begin, end - begin, is_id);
@@ -127,8 +134,9 @@ INLINE bool put_usual(const struct adding *a, const struct step *s, struct sourc
         return put_texts(v, in, a->n, s->kind == KIND_ID, has_zero);
     case KIND_TIME:
     case KIND_LONG:
-        return s->kind == KIND_LONG || schema->nanoseconds ? put_longs(to, in, a->n, 1, has_zero)
-                                                           : put_longs(to, in, a->n, 1000, has_zero);
+        return s->kind == KIND_LONG || schema->nanoseconds
+                   ? put_longs(to, in, a->n, 1, has_zero)
+                   : put_longs(to, in, a->n, 1000, has_zero);
     case KIND_PRICE:
         return put_decimals(to, in, a->n, schema->decimals, true, has_zero);
     case KIND_SIZE:
@@ -224,7 +232,8 @@ static void take_steps(struct adding *a, enum part part, const struct event_vect
         in.text = vector[s->field].text != NULL ? vector[s->field].text + a->from : NULL;
         in.pair = s->pair != 0 ? numbers_of(a, &vector[s->pair]) : NULL;
         if (s->kind == KIND_PRICE || s->kind == KIND_SIZE)
-            in.scale = numbers_of(a, &vector[s->kind == KIND_PRICE ? p->price_scale : p->size_scale]);
+            in.scale =
+                numbers_of(a, &vector[s->kind == KIND_PRICE ? p->price_scale : p->size_scale]);
         if (is_beside_trade)
             in.quote_time = numbers_of(a, &events->top[sluice_v1_Event_timestamp_ns_tag]);
         take_step(a, s, in);

@@ -18,11 +18,12 @@
 #include "table/columns/column_value.h"
 #include "table/columns/event_batch.h"
 #include "table/export/export_columns.h"
-#include "table/parquet/parquet.h"
+#include "table/parquet/parquet_queue.h"
 
 /* A node has one batch for each reader, so they are smaller than the row groups of a table. */
 #define GROUP_ROWS        (64u << 10)
 #define GROUP_BYTES       (16u << 20)
+#define QUEUED_BYTES      (GROUP_BYTES / (PARQUET_QUEUE_SLOTS + 1))
 #define RECORD_ROWS       (32u << 10)
 #define RECORD_BYTES      (4u << 20)
 #define GROUP_PEAK_BYTES  (36u << 20) /* measured, with the two slices of a response */
@@ -45,6 +46,7 @@ struct export
     struct event_batch *events;
     struct column_batch own;
     struct parquet *parquet;
+    struct parquet_queue *queue; /* NULL: this thread encodes the row groups */
     struct column_notes notes;
     uint64_t rounded;
     char error[EXPORT_ERROR_BYTES];
@@ -190,6 +192,7 @@ void export_close(struct export *x)
 {
     if (x == NULL)
         return;
+    parquet_queue_close(x->queue);
     parquet_close(x->parquet);
     event_batch_close(x->events);
     column_batch_fini(&x->own);
@@ -247,23 +250,32 @@ int export_begin(struct export *x)
     return x->options.format == EXPORT_ARROW ? arrow_begin(sink_of(x), &x->batch->schema) : 0;
 }
 
-static int write_batch(struct export *x)
+/* Several row groups of a few columns fit into the memory of one, and are encoded in parallel. */
+static int write_group(struct export *x)
 {
-    return x->parquet != NULL ? parquet_write(x->parquet, x->batch)
-                              : arrow_write(sink_of(x), x->batch);
+    int e = 0;
+
+    if (x->queue == NULL && parquet_summary(x->parquet)->groups == 0 && !budget_is_tight() &&
+        column_batch_bytes(x->batch) < QUEUED_BYTES)
+        e = parquet_queue_open(&x->queue, x->parquet, &x->batch->schema);
+    if (e < 0)
+        return e;
+    return x->queue != NULL ? parquet_queue_add(x->queue, x->batch)
+                            : parquet_write(x->parquet, x->batch);
 }
 
 static int write_if_full(struct export *x)
 {
-    const uint32_t rows = x->batch->rows;
+    const bool is_arrow = x->parquet == NULL;
+    const uint32_t bytes_max = is_arrow           ? RECORD_BYTES
+                               : x->queue != NULL ? QUEUED_BYTES
+                                                  : GROUP_BYTES;
 
-    if (rows % ROWS_UNSEEN != 0)
+    if (x->batch->rows % ROWS_UNSEEN != 0 ||
+        (x->batch->rows < scaled(is_arrow ? RECORD_ROWS : GROUP_ROWS) &&
+         column_batch_bytes(x->batch) < scaled(bytes_max)))
         return 0;
-    return rows >= scaled(x->parquet != NULL ? GROUP_ROWS : RECORD_ROWS) ||
-                   column_batch_bytes(x->batch) >=
-                       scaled(x->parquet != NULL ? GROUP_BYTES : RECORD_BYTES)
-               ? write_batch(x)
-               : 0;
+    return is_arrow ? arrow_write(sink_of(x), x->batch) : write_group(x);
 }
 
 static void add_note(struct export *x, const char *key, uint64_t value)
@@ -290,11 +302,11 @@ int export_end(struct export *x, bool is_complete)
     if (x->options.format == EXPORT_TEXT || (x->parquet != NULL && !is_complete))
         return 0;
     if (!is_complete)
-        return write_batch(x); /* a reader of Arrow can use the rows before the error */
+        return arrow_write(sink_of(x), x->batch); /* the rows before the error can be used */
     if (x->parquet == NULL)
         return arrow_write_noted(sink_of(x), x->batch, &x->notes) ?: arrow_finish(sink_of(x));
     parquet_set_notes(x->parquet, &x->notes);
-    return write_batch(x) ?: parquet_finish(x->parquet);
+    return (x->queue != NULL ? parquet_queue_flush(x->queue) : 0) ?: parquet_write(x->parquet, x->batch) ?: parquet_finish(x->parquet);
 }
 
 /* --- rows ------------------------------------------------------------------------------------- */

@@ -3,7 +3,7 @@
  * were asked for. `sluice query` and both servers use it.
  *
  * Thread:  one at a time.
- * Memory:  for Parquet one row group, and for Arrow one record batch.
+ * Memory:  for Parquet one row group or three small ones, and for Arrow one record batch.
  * Errors:  a negative errno. export_error() may have a sentence for it.
  */
 #ifndef SLUICE_TABLE_EXPORT_EXPORT_H
