@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "cli/common/cli.h"
 
 #define REDRAW_MS     1000
 #define FIRST_LINE_MS 1500u
@@ -59,6 +60,7 @@ void await_init(struct await *w, const struct admin_request *r, int silence_ms_m
         .shows_progress = !is_replay && isatty(STDERR_FILENO),
         .writes_file = fstat(STDOUT_FILENO, &out) == 0 && S_ISREG(out.st_mode),
     };
+    w->file_bytes = w->writes_file ? out.st_size : 0;
     /* The node gets some time to end the query itself, which delivers the events found so far. */
     if (is_query)
         w->limit_ms =
@@ -72,18 +74,23 @@ void await_fini(struct await *w)
     w->has_line = w->shows_progress = false;
 }
 
-static void draw_line(struct await *w)
+void await_draw(struct await *w, const char *activity)
 {
+    char written[CLI_BYTES_BYTES];
+    struct stat out;
     const uint64_t ms = ms_since(w->begun_ns);
 
     if (!w->shows_progress || ms < w->next_line_ms)
         return;
     w->next_line_ms = ms + REDRAW_MS / 2;
-    fprintf(stderr, "\r%s: %" PRIu64 " s", await_activity ?: "waiting for the node", ms / 1000);
+    fprintf(stderr, "\r%s: %" PRIu64 " s", activity, ms / 1000);
     if (w->progress.indexes > 0)
         fprintf(stderr, ", indexes read: %" PRIu64, w->progress.indexes);
     if (w->progress.events > 0)
         fprintf(stderr, ", events read: %" PRIu64, w->progress.events);
+    if (w->writes_file && fstat(STDOUT_FILENO, &out) == 0 && out.st_size > w->file_bytes)
+        fprintf(stderr, ", written: %s",
+                cli_bytes(written, (uint64_t)(out.st_size - w->file_bytes)));
     fputs("\033[K\r", stderr);
     w->has_line = true;
 }
@@ -136,7 +143,7 @@ static int next_of_long(struct await *w, struct admin_client *c, struct admin_re
         e = e == 0 ? take_progress(w, ret, &alive_ns) : verdict;
         if (e < 0)
             return e;
-        draw_line(w);
+        await_draw(w, await_activity ?: "waiting for the node");
         if (verdict == 0)
             verdict = check_node(w, c, begun_ns, &alive_ns);
     }

@@ -25,6 +25,7 @@ struct await {
     uint64_t begun_ns;
     uint64_t next_line_ms; /* after begun_ns */
     bool shows_progress, has_line, writes_file;
+    off_t file_bytes;                 /* the size of that file at the beginning */
     sluice_v1_QueryProgress progress; /* the last one received */
 };
 
@@ -32,6 +33,8 @@ struct await {
 extern const char *await_activity;
 
 void await_init(struct await *w, const struct admin_request *r, int silence_ms_max);
+/* Draws the progress line if it is due. await_next() does that itself. */
+void await_draw(struct await *w, const char *activity);
 /* Erases the progress line. */
 void await_fini(struct await *w);
 

@@ -10,42 +10,64 @@
 #include "cli/files/log_dir.h"
 #include "cli/files/state_dir.h"
 #include "cli/query/query.h"
+#include "cli/query/query_progress.h"
 #include "cluster/disk/tiers.h"
 #include "store/gaps/list.h"
 #include "query/answer/answer.h"
 #include "query/bars/dates.h"
 #include "query/engine/doubt.h"
 
+struct printing {
+    const struct query_options *options;
+    struct query_line line;
+};
+
+static const struct query_options *before_row(struct printing *p)
+{
+    query_line_yield(&p->line);
+    return p->options;
+}
+
 static int on_event(void *arg, const struct event_out *event)
 {
-    const struct query_options *o = arg;
+    const struct query_options *o = before_row(arg);
 
     if (o->event != NULL)
         return o->event(o->arg, event);
     return query_print_event(o, event, NULL);
 }
 
-static int on_count(void *arg, const sluice_v1_QueryCount *count)
-{
-    return query_print_count(arg, count, NULL);
-}
-
-static int on_bar(void *arg, const struct bar_out *bar) { return query_print_bar(arg, bar); }
-
 static int on_vectors(void *arg, const struct event_vectors *events)
 {
-    return query_print_vectors(arg, events);
+    return query_print_vectors(before_row(arg), events);
 }
 
-static struct answer_sink sink_of(struct query_options *o)
+static int on_count(void *arg, const sluice_v1_QueryCount *count)
 {
-    struct answer_sink sink = { o, on_event, on_count, .bar = on_bar };
+    return query_print_count(before_row(arg), count, NULL);
+}
+
+static int on_bar(void *arg, const struct bar_out *bar)
+{
+    return query_print_bar(before_row(arg), bar);
+}
+
+static int print_answer(const struct query_options *o, struct answer_from from,
+                        struct query_result *ret, char error[ANSWER_ERROR_BYTES])
+{
+    struct printing p = { .options = o };
+    struct answer_sink sink = { &p, on_event, on_count, .bar = on_bar };
+    int e;
 
     if (o->export != NULL && o->event == NULL) {
         sink.fields = export_fields(o->export);
         sink.vectors = export_takes_vectors(o->export) ? on_vectors : NULL;
     }
-    return sink;
+    from.progress = &p.line.progress;
+    query_line_start(&p.line, &o->request);
+    e = query_answer(&from, &o->request, &sink, ret, error);
+    query_line_stop(&p.line);
+    return e;
 }
 
 static uint32_t count_gaps(void *gaps, const struct gaps_question *q)
@@ -133,7 +155,6 @@ static sluice_v1_QueryEnd end_of(const struct query_result *result)
 
 int query_local(struct query_options *o)
 {
-    const struct answer_sink sink = sink_of(o);
     struct answer_from from = { .last = UINT64_MAX, .counts_withdrawn = true, .watch = &o->watch };
     char log[PATH_MAX], error[ANSWER_ERROR_BYTES];
     struct expiry expiry = { 0 };
@@ -170,7 +191,7 @@ int query_local(struct query_options *o)
     parts_begin(from.parts, expiry.first);
     if (o->request.market == sluice_v1_QueryRequest_Market_BOOK)
         from.gaps = (struct query_gaps){ count_gaps, read_gaps(o, log) };
-    e = query_answer(&from, &o->request, &sink, &result, error);
+    e = print_answer(o, from, &result, error);
     query_take_range(&o->request, &result);
     if (e >= 0 && from.gaps.arg == NULL) {
         const struct gaps_question question = gaps_question_of(&o->request, &o->watch);
