@@ -399,6 +399,12 @@ def numbers():
     client.send(trades(3000).assign(price=short), source="short")
     narrow = client.query(source="short").to_arrow()["price"]
     assert narrow.type.scale == 9 and narrow.to_pylist() == short
+    # With 18 decimals, the last one is 25 * 2^64, whose low word is that of 0.
+    for n, (price, scale) in enumerate([("18014398.509481984", 9), ("-18014398.509481985", 9), ("9000000000", 9),
+                                        ("0.000000000000000512", 18), ("461.1686018427387904", 18)]):
+        client.send(trades(2).assign(price=[Decimal(1), Decimal(price)]), source=f"edge{n}")
+        edge = client.query(source=f"edge{n}").to_arrow()["price"]
+        assert edge.type.scale == scale and edge.to_pylist() == [1, Decimal(price)]
     client.send(trades(3000), source="cents")
     cents = client.query(source="cents", type="trade").to_pandas()
     assert cents.price.equals(trades(3000).price) and client.send(cents).duplicates == 3000

@@ -90,14 +90,16 @@ class Answer:
         import pyarrow
 
         from . import _tables
+        collect = _tables.with_nine_decimals if exact and self._chooses_decimals else pyarrow.Table.from_batches
         for others in reversed(range(len(self._cluster.http.addresses) or 1)):
             try:
-                table = pyarrow.Table.from_batches(list(self._batches(exact)))
+                batches = self._batches(exact)
+                table = collect(itertools.chain([next(batches)], batches))  # warnings come with the first one
                 break
             except IncompleteError as e:  # if its node has stopped, another one has the whole answer
                 if not (others and e._broke_off) or self._is_limited:
                     raise
-        return _tables.with_nine_decimals(table) if exact and self._chooses_decimals else table
+        return table
 
     def to_pandas(self, *, exact: bool = False) -> "pandas.DataFrame":
         require("to_pandas()", "pyarrow", "pandas")

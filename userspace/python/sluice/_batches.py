@@ -135,8 +135,9 @@ class TableBatch(Committable):
         from . import _columns, _tables
         names = columns.split(",") if isinstance(columns, str) else None if columns is None else list(columns)
         batch = _columns.to_batch([part.serialized for part in self._parts], self._parts[-1].own_types, names)
-        table = pyarrow.Table.from_batches([batch if exact else _tables.with_floats(batch)])
-        return _tables.with_nine_decimals(table) if exact else table
+        if exact:
+            return _tables.with_nine_decimals([batch])
+        return pyarrow.Table.from_batches([_tables.with_floats(batch)])
 
     def to_pandas(self, columns: Iterable[str] | None = None, *, exact: bool = False) -> "pandas.DataFrame":
         require("to_pandas()", "pandas")

@@ -1,7 +1,6 @@
 """Converts the Arrow batches of an answer: decimals to floats, and a book to a row for each level."""
-import contextlib
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 import numpy as np
@@ -11,6 +10,7 @@ import pyarrow.compute as pc
 from ._errors import GapWarning, PrecisionWarning, RequestError
 
 FLOAT_DIGITS = 15
+FIFTH_TO_THE_NINTH = np.array(pow(5, -9, 2 ** 64), np.uint64).view(np.int64)  # modulo 2^64
 
 
 def decimal_words(column: Any) -> tuple[Any, Any]:
@@ -19,17 +19,34 @@ def decimal_words(column: Any) -> tuple[Any, Any]:
     return words[::2], words[1::2] - (words[::2] >> 63)
 
 
-def leading_digits(column: Any, dropped: int | None) -> tuple[Any, int, Any]:
+def billionths(column: Any) -> Any:
+    """The numbers of a column with 18 decimals in units of 10^-9. None if one has more decimals, or is above 2^54.
+
+    The low word of such a number, times the inverse of 5^9 modulo 2^64, is the result times 2^9. A float is then exact
+    enough to check the high word.
+    """
+    if column.type.scale != 18:
+        return None
+    words = np.frombuffer(column.buffers()[1], np.int64, 2 * len(column), 16 * column.offset)
+    shifted = words[::2] * FIFTH_TO_THE_NINTH
+    error = shifted * (5 ** 9 / 2 ** 64)
+    error -= words[1::2]
+    error -= words.view(np.uint32)[1::4] * 2.0 ** -32
+    if np.bitwise_or.reduce(shifted) & 511 or error.max() > 0.5 or error.min() < -0.5:
+        return None
+    shifted >>= 9
+    return shifted
+
+
+def leading_digits(column: Any) -> tuple[Any, int, Any]:
     """The digits of each decimal without the last ones, how many were dropped, and where that loses something.
 
-    A float estimates up to 15 digits, which are then checked against the low word. With None, the largest number says
-    how many to drop.
+    A float estimates up to 15 digits of the largest number, which are then checked against the low word.
     """
     low, high = decimal_words(column)
     valid = column.is_valid().to_numpy(zero_copy_only=False)
     estimate = (high * 2.0 ** 64 + low) * valid
-    if dropped is None:
-        dropped = min(max(len(str(int(np.abs(estimate).max()))) - FLOAT_DIGITS, 0), column.type.scale)
+    dropped = min(max(len(str(int(np.abs(estimate).max()))) - FLOAT_DIGITS, 0), column.type.scale)
     digits = np.rint(estimate / 10.0 ** dropped).clip(-10 ** FLOAT_DIGITS, 10 ** FLOAT_DIGITS).astype(np.int64)
     return digits, dropped, valid & ((digits * 10 ** dropped != low) | (np.abs(digits) == 10 ** FLOAT_DIGITS))
 
@@ -38,7 +55,10 @@ def floats(column: Any, name: str) -> Any:
     """The nearest floats, by one division. Arrow's own cast may miss them, so that 187.49 would not equal 187.49."""
     if column.null_count == len(column):
         return pa.nulls(len(column), pa.float64())
-    digits, dropped, is_long = leading_digits(column, None)
+    digits = billionths(column)
+    if digits is not None and max(digits.max(), -digits.min()) < 10 ** FLOAT_DIGITS:
+        return with_nulls_of(column, pa.float64(), digits / 1e9)
+    digits, dropped, is_long = leading_digits(column)
     out = with_nulls_of(column, pa.float64(), digits / 10.0 ** (column.type.scale - dropped))
     if not is_long.any():
         return out
@@ -50,13 +70,16 @@ def floats(column: Any, name: str) -> Any:
 
 
 def nine_decimals(column: Any, name: str) -> Any:
-    """As Arrow's cast, which is ten times slower. Raises ArrowInvalid if a number has more decimals."""
+    """As Arrow's cast, which is much slower. Raises ArrowInvalid if a number has more decimals."""
     if column.null_count == len(column):
         return pa.nulls(len(column), pa.decimal128(38, 9))
-    digits, _, is_long = leading_digits(column, column.type.scale - 9)
-    if is_long.any():
+    if (digits := billionths(column)) is None:
         return column.cast(pa.decimal128(38, 9))
-    return with_nulls_of(column, pa.decimal128(38, 9), np.stack([digits, digits >> 63], 1))
+    buffer = pa.allocate_buffer(16 * len(digits))
+    words = np.frombuffer(buffer, np.int64)
+    words[::2] = digits
+    np.right_shift(digits, 63, out=words[1::2])
+    return with_nulls_of(column, pa.decimal128(38, 9), buffer)
 
 
 def with_nulls_of(column: Any, kind: Any, numbers: Any) -> Any:
@@ -92,12 +115,26 @@ def with_times(batch: Any, form: str) -> Any:
     return pa.record_batch([written(column) for column in batch.columns], batch.schema.names)
 
 
-def with_nine_decimals(table: Any) -> Any:
-    """Narrows the columns that lose nothing by it, because the product of two numbers with 18 decimals overflows."""
-    for at, name in enumerate(table.schema.names):
-        with contextlib.suppress(pa.ArrowInvalid):
-            chunks = [converted(chunk, name, nine_decimals) for chunk in table.column(at).chunks]
-            table = table.set_column(at, name, pa.chunked_array(chunks))
+def with_nine_decimals(batches: Iterable[Any]) -> Any:
+    """Narrows the columns that lose nothing by it, because the product of two numbers with 18 decimals overflows.
+
+    Each batch is converted when it arrives, while the node makes the next one.
+    """
+    wide: list[Any] = []
+    narrow: dict[int, list[Any]] = {}  # by the column's place
+    for batch in batches:
+        if not wide:
+            narrow = {at: [] for at, kind in enumerate(batch.schema.types)
+                      if pa.types.is_decimal(kind) or pa.types.is_list(kind)}
+        wide.append(batch)
+        for at in list(narrow):
+            try:
+                narrow[at].append(converted(batch.column(at), "", nine_decimals))
+            except pa.ArrowInvalid:
+                del narrow[at]
+    table = pa.Table.from_batches(wide)
+    for at, chunks in narrow.items():
+        table = table.set_column(at, table.schema.names[at], pa.chunked_array(chunks))
     return table
 
 
