@@ -126,6 +126,8 @@ uint64_t archive_rig_pack(const char *dir, uint64_t first, uint64_t last, enum s
     must(sealed_list_read(&list, fd));
     must(disk_real_open_beside(&d, dir));
     must(pack_writer_open(&w, &sink, PACK_RIG_KEY, NULL, error));
+    if (archive_rig.uses_stripes)
+        pack_writer_use_stripes(w, 0);
     must(pack_segments(w, d, first, last, 0, NULL, NULL, &done));
     /* Frames are cached by the hash of their file, and none may come from an earlier test. */
     packs++;

@@ -13,9 +13,10 @@
 
 extern struct archive_rig {
     bool is_away;
-    bool is_slow;    /* readers that do not wait get -EINPROGRESS */
-    bool is_bare;    /* new packs get no sections */
-    bool is_garbled; /* in a cache, until a reader refuses it */
+    bool is_slow;      /* readers that do not wait get -EINPROGRESS */
+    bool is_bare;      /* new packs get no sections */
+    bool uses_stripes; /* in new packs */
+    bool is_garbled;   /* in a cache, until a reader refuses it */
     uint64_t downloads;
     struct buffer *object;
     size_t objects, room;

@@ -24,6 +24,7 @@ No event in them expires, and they have no certificates, so they do not age.
     streams        gaps of streams and rows of feeds, before and after a checkpoint, and a collector's spool
     wide           4,224 streams in a base, and the entry that drops the gaps of removed events after it
     archived       a pruned node with encrypted packs and stubs, its bucket (a directory), its backup, and their key
+    stripes        a node with encrypted packs and stubs of version 2, its bucket, its backup, and their key
     lost           a node that has accepted the loss of a pack, and its bucket
     table          bars, cancels, a long symbol and a deep book, some of them in a pack, and their Iceberg table
     audit          the tree, signed checkpoints and the trail after a prune, with an auditor's keys and proofs
@@ -572,6 +573,24 @@ def archived(target: str) -> None:
     pack("archived", home, expected, target)
 
 
+def stripes(target: str) -> None:
+    home = os.path.join(WORK, "stripes")
+    os.makedirs(os.path.join(home, "bucket"))
+    write_keys(home)
+    for days, first in ((0, 0), (36500, 600)):  # the later events stay on the node
+        with with_bucket(home, {"archive.local_days": days, "archive.delay_s_max": 1, "log.pack_after_s": 0}) as node:
+            keep_events(node)
+            node.cli("config", "set", "type.imbalance", "64")
+            index = stored(node.port, [event(n) for n in range(first, first + 600)], host=node.host).index
+            (archive_rig.archived if days else archive_rig.freed)(node, index)
+            if days:
+                wait_until(lambda: 2 in archive_rig.pack_versions(node.data), "a local pack has a stripe")
+                with contextlib.chdir(home):
+                    node.cli("backup", "backup", "--config", node.config)
+                expected = {**contents(node), "answers": answers_of(node)}
+    pack("stripes", home, expected, target)
+
+
 def lost(target: str) -> None:
     home = os.path.join(WORK, "lost")
     os.makedirs(os.path.join(home, "bucket"))
@@ -1062,7 +1081,7 @@ def make(target: str, *parts: str) -> None:
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
                   requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, skips, rollbacks,
                   fixed, long_list, spilled, reopened, reopened_stream, heartbeats, joining, paused, protocol,
-                  dismissed, settled, loads, configuration):
+                  dismissed, settled, loads, stripes, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

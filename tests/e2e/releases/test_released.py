@@ -14,6 +14,7 @@ import subprocess
 import sys
 import tarfile
 import time
+from typing import Any
 
 import pytest
 import requests
@@ -532,7 +533,17 @@ def test_audit(commit):
 @pytest.mark.parametrize("source", ["data", "backup", "bucket"])
 def test_archived(commit, source):
     """encrypted packs and stubs open, and their backup and their bucket can be restored"""
-    home, expected = unpacked(commit, "archived")
+    opens_and_is_restored(*unpacked(commit, "archived"), source)
+
+
+@released("stripes.tar.xz")
+@pytest.mark.parametrize("source", ["data", "backup", "bucket"])
+def test_stripes(commit: str, source: str) -> None:
+    """the same for packs with stripes"""
+    opens_and_is_restored(*unpacked(commit, "stripes"), source)
+
+
+def opens_and_is_restored(home: str, expected: dict[str, Any], source: str) -> None:
     node = with_bucket(home)
     if source != "data":
         shutil.rmtree(node.data)

@@ -15,8 +15,8 @@ import threading
 
 import pytest
 
-from archive_rig import crc32c
-from kept_node import KeptCluster, take_log
+from archive_rig import archived, crc32c, pack_versions, send
+from kept_node import KeptCluster, events_of, take_log
 from releases import earlier, needs_releases
 from sluice_cluster import Cluster
 from sluice_node import BIN, ROOT, WORK, Node, expect, expect_equal, stored, trade, wait_until
@@ -90,6 +90,40 @@ def test_the_finish_lifts_only_a_year_that_nobody_chose(chosen: str | None, late
         node.set("retention.days", "365")
         assert b"no longer expire" not in node.cli("cluster", "upgrade", "finish").stdout
         assert limits() == ["365", "365"]
+
+
+@needs_releases
+def test_stripes_are_written_only_after_the_finish() -> None:
+    """until then, all packs have version 1, and a node can go back; afterwards 0.8 refuses the log, and harms nothing"""
+    bucket, backup, old = pathlib.Path(WORK, "stripes-bucket"), os.path.join(WORK, "stripes-backup"), earlier("0.8")
+    bucket.mkdir()
+    node = Node("stripes", archive__url=str(bucket), archive__delay_s_max=1, log__pack_after_s=0)
+
+    def store(source: str) -> None:
+        index = send(node, source, 1000)
+        archived(node, index)
+        wait_until(lambda: all(int(p.stem[-16:], 16) > index for p in pathlib.Path(node.data).glob("log/0*.seg")),
+                   "the events are packed")
+        node.cli("backup", backup)
+
+    node.binaries = old
+    with node:
+        store("old")
+        restart(node, BIN)
+        store("unfinished")
+        assert pack_versions(node.data) == pack_versions(bucket) == pack_versions(backup) == {1}
+        before = events_of(node)
+        restart(node, old)
+        assert events_of(node) == before
+        restart(node, BIN)
+        node.cli("cluster", "upgrade", "finish")
+        store("finished")
+        assert 2 in pack_versions(node.data) & pack_versions(bucket) & pack_versions(backup)
+        after = events_of(node)
+    refused = subprocess.run([old + "/sluiced", "--config", node.config], capture_output=True, timeout=60, check=False)
+    assert refused.returncode != 0 and b"version 2, which this build cannot read" in refused.stderr, refused.stderr
+    with node:
+        assert events_of(node) == after and len(after[0]) == 3000
 
 
 def test_the_log_keeps_the_finished_upgrade():

@@ -3,6 +3,7 @@ import contextlib
 import ctypes
 import functools
 import os
+import pathlib
 import shutil
 import struct
 
@@ -43,6 +44,16 @@ def send_large(node, source, records):
 
 def packs_of(bucket):
     return sorted((*map(int, p.name.split("-")[:2]), p) for p in bucket.glob("packs/*.pack"))
+
+
+def pack_versions(directory: str | pathlib.Path) -> set[int]:
+    """The versions of the packs below a bucket or a data directory (pack_format.h, pack_file.h)."""
+    versions = set()
+    for path in pathlib.Path(directory).glob("*/*.pack"):
+        with contextlib.suppress(FileNotFoundError):
+            data = path.read_bytes()
+            versions.add(struct.unpack_from("<I", data, data.rindex(b"LUICEPAK") - 8)[0])
+    return versions
 
 
 def of_first_pack(names):

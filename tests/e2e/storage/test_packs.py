@@ -10,7 +10,7 @@ import signal
 import struct
 import time
 
-from archive_rig import crc32c, freed, send, state
+from archive_rig import crc32c, freed, pack_versions, send, send_large, state
 from kept_node import answers_of, events_of, read_to_end, subscribed
 from rule_rig import put, reaches
 from sluice_cluster import Cluster
@@ -190,6 +190,36 @@ def test_damaged_neighbour():
         toggle_damage(damaged)
         wait_until(lambda: len(files(node.data, ".pack")) == 1 and not pack_problems(node), "all is well")
         expect_equal(node.cli("query", "--count").stdout, b"1000\n", "events")
+
+
+def test_stripes() -> None:
+    """a new node gets encrypted stripes, and a damaged one is repaired from the other nodes"""
+    keys = os.path.join(WORK, "stripes-keys")
+    with open(os.open(keys, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as f:
+        f.write("test %064d\n" % 1)
+    cluster = Cluster("stripes", 3, tls=False, encryption__keys_file=keys, log__pack_after_s=0,
+                      log__scrub_pause_s=1, **SOON)
+    cluster.start()
+    cluster.init(1)
+    cluster.healthy()
+    send_large(cluster.leader(), "many", 40)
+    cluster.together()
+    for node in cluster:
+        packed(node)
+        assert pack_versions(node.data) == {2}
+    expected, late = events_of(cluster[1]), cluster.member(4)
+    late.start()
+    cluster.leader().insist("cluster", "add", late.place)
+    cluster.together()
+    assert events_of(late) == expected
+    damaged = next(node for node in cluster if node is not cluster.leader())
+    packed(damaged)
+    said = damaged.said()
+    toggle_damage(files(damaged.data, ".pack")[0])
+    damaged.heard("whole again", said)
+    cluster.healthy()
+    assert events_of(damaged) == expected
+    cluster.stop()
 
 
 def test_cut_packs():
