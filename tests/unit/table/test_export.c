@@ -349,7 +349,7 @@ static void record_batches_and_row_groups_end_at_the_same_rows(void **state)
     }
 }
 
-/* Returns a Parquet file with several row groups, or with `is_cut` only its beginning. */
+/* Returns a Parquet file with several row groups, or with `is_cut` what an error leaves of it. */
 static struct buffer write_groups(bool is_cut)
 {
     const struct export_options o = { EXPORT_PARQUET, .columns = "time,symbol,price" };
@@ -363,7 +363,8 @@ static struct buffer write_groups(bool is_cut)
         r->events.detail[sluice_v1_Trade_price_tag].number[i] = i;
         assert_int_equal(add_vectors(w.export, r, false), 0);
     }
-    assert_int_equal(export_end(w.export, !is_cut), 0);
+    if (!is_cut)
+        assert_int_equal(export_end(w.export, true), 0);
     export_close(w.export);
     return w.out;
 }

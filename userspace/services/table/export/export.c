@@ -299,14 +299,16 @@ void export_note_end(struct export *x, const sluice_v1_QueryEnd *end)
 
 int export_end(struct export *x, bool is_complete)
 {
+    const int e = x->queue != NULL ? parquet_queue_flush(x->queue) : 0;
+
     if (x->options.format == EXPORT_TEXT || (x->parquet != NULL && !is_complete))
-        return 0;
+        return e;
     if (!is_complete)
         return arrow_write(sink_of(x), x->batch); /* the rows before the error can be used */
     if (x->parquet == NULL)
         return arrow_write_noted(sink_of(x), x->batch, &x->notes) ?: arrow_finish(sink_of(x));
     parquet_set_notes(x->parquet, &x->notes);
-    return (x->queue != NULL ? parquet_queue_flush(x->queue) : 0) ?: parquet_write(x->parquet, x->batch) ?: parquet_finish(x->parquet);
+    return e ?: parquet_write(x->parquet, x->batch) ?: parquet_finish(x->parquet);
 }
 
 /* --- rows ------------------------------------------------------------------------------------- */
