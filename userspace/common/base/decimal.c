@@ -43,13 +43,18 @@ char *digits_put_long(char *to, uint64_t n, unsigned scale)
     return digits_put_parts(to, n / unit, n % unit * decimal_power(DECIMAL_SCALE_MAX - scale));
 }
 
-const char *decimal_price_text(char ret[DECIMAL_TEXT_BYTES], __int128 price)
+char *digits_put_price(char *to, __int128 price)
 {
     const unsigned __int128 all = price < 0 ? -(unsigned __int128)price : (unsigned __int128)price;
     const unsigned __int128 whole = all / DECIMAL_ONE;
 
-    ret[0] = '-';
-    *digits_put_parts(ret + (price < 0), whole, (uint64_t)(all - whole * DECIMAL_ONE)) = '\0';
+    *to = '-';
+    return digits_put_parts(to + (price < 0), whole, (uint64_t)(all - whole * DECIMAL_ONE));
+}
+
+const char *decimal_price_text(char ret[DECIMAL_TEXT_BYTES], __int128 price)
+{
+    *digits_put_price(ret, price) = '\0';
     return ret;
 }
 

@@ -57,6 +57,9 @@ static inline char *digits_store_fraction(char *to, uint64_t digits)
 /* Writes whole + part / 10^18 in its shortest form. */
 char *digits_put_parts(char *to, unsigned __int128 whole, uint64_t part);
 
+/* The same for a price of decimal.h. */
+char *digits_put_price(char *to, __int128 price);
+
 /* The slow way of digits_put_scaled(). */
 char *digits_put_long(char *to, uint64_t n, unsigned scale);
 

@@ -322,6 +322,13 @@ static size_t json_plain_bytes(const char *text, size_t left)
 {
     size_t n = 0;
 
+    for (; n + 16 <= left; n += 16) {
+        const mask16 c = (mask16)bytes16_load(text + n);
+        const unsigned plain = bytes16_first((c < 0x20) | (c == 0x7f) | (c == '"') | (c == '\\'));
+
+        if (plain < 16)
+            return n + plain;
+    }
     while (n < left && text[n] >= 0x20 && text[n] < 0x7f && text[n] != '"' && text[n] != '\\')
         n++;
     return n;

@@ -6,6 +6,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/digits.h"
+
 #define PRICE(member, flag)                                                                        \
 #member, BAR_PRICE, offsetof(struct bar_out, member), offsetof(struct bar_out, flag)
 
@@ -36,25 +38,27 @@ unsigned bar_columns(const sluice_v1_QueryRequest *r, const struct bar_column *r
     return COMMON + 1;
 }
 
-const char *bar_column_text(char ret[BAR_CELL_BYTES], const struct bar_column *c,
-                            const sluice_v1_QueryRequest *r, const struct bar_out *bar,
-                            enum time_form times)
+size_t bar_column_text(char ret[BAR_CELL_BYTES], const struct bar_column *c,
+                       const sluice_v1_QueryRequest *r, const struct bar_out *bar,
+                       enum time_form times)
 {
     _Static_assert(BAR_CELL_BYTES >= DECIMAL_TEXT_BYTES && BAR_CELL_BYTES >= TEXT_TIME_BYTES_MAX,
                    "each cell fits");
     assert(bar->symbol_bytes <= BAR_SYMBOL_BYTES_MAX);
-    ret[0] = '\0';
+    char *end = ret;
+
     if (c->kind == BAR_TIME)
-        time_form_put_period(ret, times, bar->time_ns, r->bar_seconds % 60 != 0);
+        end = time_form_put_period(ret, times, bar->time_ns, r->bar_seconds % 60 != 0);
     else if (c->kind == BAR_TEXT)
-        *(char *)mempcpy(ret, bar->symbol, bar->symbol_bytes) = '\0';
+        end = mempcpy(ret, bar->symbol, bar->symbol_bytes);
     else if (c->kind == BAR_COUNT)
-        *text_uint64_put(ret, bar->trades) = '\0';
+        end = digits_put_scaled(ret, bar->trades, 0);
     else if (c->kind == BAR_VOLUME && bar->has_volume)
-        decimal_sum_text(ret, &bar->volume);
+        end = digits_put_parts(ret, bar->volume.whole, bar->volume.part);
     else if (c->kind == BAR_PRICE && bar_column_price(c, bar) != NULL)
-        decimal_price_text(ret, *bar_column_price(c, bar));
-    return ret;
+        end = digits_put_price(ret, *bar_column_price(c, bar));
+    *end = '\0';
+    return (size_t)(end - ret);
 }
 
 /* --- messages --------------------------------------------------------------------------------- */

@@ -33,10 +33,10 @@ static inline const __int128 *bar_column_price(const struct bar_column *c,
     return *(const bool *)(base + c->flag_at) ? (const void *)(base + c->value_at) : NULL;
 }
 
-/* Writes the cell as text, which is empty for a decimal without a value. Returns ret. */
-const char *bar_column_text(char ret[BAR_CELL_BYTES], const struct bar_column *c,
-                            const sluice_v1_QueryRequest *r, const struct bar_out *bar,
-                            enum time_form times);
+/* Writes the cell as text, which is empty for a decimal without a value. Returns its length. */
+size_t bar_column_text(char ret[BAR_CELL_BYTES], const struct bar_column *c,
+                       const sluice_v1_QueryRequest *r, const struct bar_out *bar,
+                       enum time_form times);
 
 void bar_to_message(sluice_v1_QueryBar *ret, const struct bar_out *bar);
 /* The bar borrows the message's symbol. Returns 0 or -EBADMSG. */

@@ -7,8 +7,10 @@
 #include <string.h>
 
 #include "base/protobuf/event_bounds.h"
+#include "base/protobuf/short_text.h"
 #include "base/text.h"
 #include "event/event_envelope.h"
+#include "event/event_member.h"
 
 /* A control character takes six bytes, and an event has at most 60,000. Only levels and short
  * members grow more than that: a level of 6 bytes becomes 59 at most. rawBase64 has
@@ -62,12 +64,20 @@ static void put_name(struct out *o, const char *name, size_t bytes, bool *first)
 }
 
 /* The same for one of our own names, which need no escapes. */
-static void put_own_name(struct out *o, const char *name, bool *first)
+static inline void put_own_name(struct out *o, const char *name, bool *first)
 {
-    put(o, *first ? "\"" : ",\"", *first ? 1 : 2);
+    const size_t bytes = strlen(name);
+    char *to = o->at + !*first;
+
+    if ((size_t)(o->end - o->at) < bytes + !*first + strlen("\"\":")) {
+        o->is_full = true;
+        return;
+    }
+    *o->at = ',';
+    *to++ = '"';
+    short_copy((uint8_t *)to, (const uint8_t *)name, bytes);
+    o->at = mempcpy(to + bytes, "\":", 2);
     *first = false;
-    put(o, name, strlen(name));
-    put(o, "\":", 2);
 }
 
 static void put_json(struct out *o, struct json_slice json)
@@ -150,7 +160,8 @@ static void put_flat(struct out *o, struct event_view *v)
     bool first = true;
 
     put(o, "{", 1);
-    for (unsigned m = 0; m < event_members() && !o->is_full; m++) {
+    for (uint64_t left = event_possible_members(v); left != 0 && !o->is_full; left &= left - 1) {
+        const unsigned m = (unsigned)__builtin_ctzll(left);
         struct value value = event_value(v, m);
 
         if (value.kind == VALUE_NONE)

@@ -333,6 +333,35 @@ static struct value extra_value(struct event_view *v, enum kind kind)
 
 /* --- a member's value ------------------------------------------------------------------------- */
 
+/* The member's field in the detail with this tag, or 0. */
+static inline uint32_t number_in(const struct member *m, uint32_t detail)
+{
+    return detail == sluice_v1_Event_trade_tag       ? m->trade
+           : detail == sluice_v1_Event_quote_tag     ? m->quote
+           : detail == sluice_v1_Event_orderbook_tag ? m->orderbook
+           : detail == sluice_v1_Event_custom_tag    ? m->custom
+           : detail == sluice_v1_Event_bar_tag       ? m->bar
+                                                     : 0;
+}
+
+uint64_t event_possible_members(const struct event_view *v)
+{
+    static _Atomic uint64_t known[EVENT_TOP_FIELDS][2]; /* every thread finds the same */
+    const bool has_extra = v->top[sluice_v1_Event_extra_tag].data != NULL;
+    uint64_t set = known[v->detail][has_extra];
+
+    _Static_assert(sizeof members / sizeof *members <= 64, "each has a bit");
+    if (set != 0)
+        return set;
+    for (unsigned i = 0; i < event_members(); i++)
+        if (event_member_is_extra(i) ? has_extra
+                                     : members[i].top != 0 || members[i].enrichment != 0 ||
+                                           number_in(&members[i], v->detail) != 0)
+            set |= 1ull << i;
+    known[v->detail][has_extra] = set;
+    return set;
+}
+
 /* The fields that the member is among, and its number there; 0: this event has no such member. */
 static inline const struct event_field *fields_of(struct event_view *v, const struct member *m,
                                                   uint32_t *ret_number)
@@ -345,12 +374,7 @@ static inline const struct event_field *fields_of(struct event_view *v, const st
         *ret_number = v->top[sluice_v1_Event_enrichment_tag].data != NULL ? m->enrichment : 0;
         return *ret_number != 0 ? event_enrichment(v) : NULL;
     }
-    *ret_number = v->detail == sluice_v1_Event_trade_tag       ? m->trade
-                  : v->detail == sluice_v1_Event_quote_tag     ? m->quote
-                  : v->detail == sluice_v1_Event_orderbook_tag ? m->orderbook
-                  : v->detail == sluice_v1_Event_custom_tag    ? m->custom
-                  : v->detail == sluice_v1_Event_bar_tag       ? m->bar
-                                                               : 0;
+    *ret_number = number_in(m, v->detail);
     return *ret_number != 0 ? event_detail(v) : NULL;
 }
 

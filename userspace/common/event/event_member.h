@@ -46,6 +46,9 @@ struct member {
 
 const struct member *event_member_at(unsigned member);
 
+/* A bit for each member that this event may have. The others need no call of event_value(). */
+uint64_t event_possible_members(const struct event_view *v);
+
 /* Does a field of the member have a vector, in those of trades or of quotes (event_vectors.h)? */
 bool event_member_has_vector(const struct member *m, bool of_trade);
 

@@ -9,6 +9,7 @@
 #include "base/protobuf/event_bounds.h"
 #include "event/bar_columns.h"
 #include "event/event_json.h"
+#include "event/event_member.h"
 #include "event/rows_cell.h"
 #include "proto/event.pb.h"
 
@@ -24,8 +25,14 @@ char *rows_put_text(char *to, const struct rows *r, const char *text, size_t byt
         return to + text_json_put(to, text, bytes);
     const bool formula = r->format == ROWS_CSV && formula_needs_guard(text, bytes);
     bool quoted = formula;
+    size_t checked = 0;
 
-    for (size_t i = 0; i < bytes; i++)
+    for (; checked + 16 <= bytes; checked += 16) {
+        const bytes16 c = bytes16_load(text + checked);
+
+        quoted |= bytes16_first((c == '"') | (c == ',') | (c < ' ')) < 16;
+    }
+    for (size_t i = checked; i < bytes; i++)
         quoted |= text[i] == '"' || text[i] == ',' || (unsigned char)text[i] < ' ';
     if (!quoted)
         return mempcpy(to, text, bytes);
@@ -49,7 +56,7 @@ static void add_text(struct rows *r, const char *text, size_t bytes)
         r->out->bytes += (size_t)(rows_put_text(to, r, text, bytes) - to);
 }
 
-static void add_char(struct rows *r, char c)
+static inline void add_char(struct rows *r, char c)
 {
     struct buffer *out = r->out;
 
@@ -80,9 +87,8 @@ static int end_row(struct rows *r, size_t begin, int e)
 }
 
 /* Writes a cell of a count or a bar. An empty number has no value. */
-static void add_cell(struct rows *r, unsigned i, const char *text, bool is_number)
+static void add_cell(struct rows *r, unsigned i, const char *text, size_t bytes, bool is_number)
 {
-    const size_t bytes = strlen(text);
     const bool is_json = rows_are_json(r);
     char *to = buffer_room(r->out, ROWS_ESCAPE_BYTES * bytes + ROWS_CELL_BYTES);
 
@@ -224,13 +230,17 @@ static int csv_cell(struct rows *r, struct event_view *view, unsigned member)
 /* Programs skip an empty line, so a row with one empty cell has quotes. */
 static int csv_event(struct rows *r, struct event_view views[2])
 {
+    const uint64_t possible = r->is_whole ? event_possible_members(&views[0]) : UINT64_MAX;
     const size_t begin = r->out->bytes;
     int e = 0;
 
     for (unsigned i = 0; e == 0 && i < r->columns.n; i++) {
+        const unsigned member = r->columns.at[i] % ROWS_OF_QUOTE;
+
         if (i > 0)
             add_char(r, ',');
-        e = csv_cell(r, &views[r->columns.at[i] / ROWS_OF_QUOTE], r->columns.at[i] % ROWS_OF_QUOTE);
+        if (member == VERBATIM || (possible >> member & 1) != 0)
+            e = csv_cell(r, &views[r->columns.at[i] / ROWS_OF_QUOTE], member);
     }
     if (r->out->bytes == begin)
         buffer_put_text(r->out, "\"\"");
@@ -365,8 +375,9 @@ int rows_count(struct rows *r, sluice_v1_QueryRequest_What what, const sluice_v1
     *text_uint64_put(events, count->events) = '\0';
     for (unsigned i = 0; i < r->columns.n; i++) {
         const bool is_count = r->columns.at[i] == ROWS_COUNT_EVENTS;
+        const char *text = is_count ? events : group;
 
-        add_cell(r, i, is_count ? events : group, is_count || group_is_number);
+        add_cell(r, i, text, strlen(text), is_count || group_is_number);
     }
     return end_row(r, begin, 0);
 }
@@ -384,7 +395,7 @@ int rows_bar(struct rows *r, const sluice_v1_QueryRequest *request, const struct
     for (unsigned i = 0; i < r->columns.n; i++) {
         const struct bar_column *c = all[r->columns.at[i]];
 
-        add_cell(r, i, bar_column_text(made, c, request, bar, times),
+        add_cell(r, i, made, bar_column_text(made, c, request, bar, times),
                  c->kind == BAR_TIME ? times == TIME_FORM_MS : c->kind != BAR_TEXT);
     }
     return end_row(r, begin, 0);

@@ -162,11 +162,12 @@ static void line_bar(const struct query_options *o, const struct bar_out *bar)
 
     for (unsigned i = 0; i < n; i++) {
         const struct bar_column *c = column[i];
-        char made[BAR_CELL_BYTES] = "";
-        const char *text = bar != NULL ? bar_column_text(made, c, request, bar, o->times) : made;
+        char text[BAR_CELL_BYTES] = "";
 
+        if (bar != NULL)
+            bar_column_text(text, c, request, bar, o->times);
         for (size_t k = 0; bar == NULL && c->name[k] != '\0'; k++)
-            made[k] = (char)toupper((unsigned char)c->name[k]);
+            text[k] = (char)toupper((unsigned char)c->name[k]);
         if (c->kind == BAR_TIME) {
             printf("%-*s ",
                    request->bar_seconds % 60 != 0 || o->times == TIME_FORM_RFC3339 ? 20 : 17, text);
