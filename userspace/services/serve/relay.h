@@ -1,5 +1,5 @@
 /*
- * relay.h - the two buffers of a query's answer: a task fills one, while the server sends the other.
+ * relay.h - the two buffers of an answer: a task fills one, while the server sends the other.
  *
  * A slice (query/answer/live.h) could end whenever its buffer is full, but the query would have to
  * find its place again each time. So a task hands a full buffer over and goes on, if the server has
@@ -37,7 +37,7 @@ void relay_fini(struct relay *r);
 void relay_begin_slice(struct relay *r, bool may_pass);
 bool relay_pass_full(struct relay *r);
 
-/* Call it after each row. Returns as a function of struct answer_sink: 1 if the slice has to end. */
+/* Call it after each row. Returns 1 if the slice has to end, as struct answer_sink wants it. */
 static inline int relay_pass(struct relay *r)
 {
     return r->rows.bytes >= r->full_bytes && !relay_pass_full(r);

@@ -67,7 +67,8 @@ struct query_doubt {
 int query_doubt_ask(const struct query_options *o, const struct ingestion_id *at,
                     struct query_doubt *ret);
 
-/* After the last line: prints whether the answer is complete. is_written: by the node, with its end. */
+/* After the last line: prints whether the answer is complete. is_written: the node has written
+ * the file, with its end. */
 int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end, bool is_written);
 
 #endif

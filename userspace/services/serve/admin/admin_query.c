@@ -1,7 +1,7 @@
 /*
  * admin_query.c - queries of admin connections, in slices (query/answer/live.h): a task fills a
- * buffer, while the one before is sent (relay.h). The buffer has responses, or the bytes of a file if
- * the request has `output`. The server then sends those as the bodies of responses.
+ * buffer, while the one before is sent (relay.h). The buffer has responses, or the bytes of a file
+ * if the request has `output`. The server then sends those as the bodies of responses.
  *
  * Thread:  the server's, and a task for each slice. While that runs, the server only touches
  *          its side of the relay and the progress.

@@ -8,9 +8,9 @@
  *
  * Parquet and Arrow come in whole row groups and record batches, so their slices are larger.
  *
- * Only events as JSON can say that rows are missing, so any other answer that could not be completed
- * ends with a reset, which HTTP clients report as an error. A hole in the log (tiers.h) is named
- * in the member "lost", and in a header if the first slice has met it.
+ * Only events as JSON can say that rows are missing, so any other answer that could not be
+ * completed ends with a reset, which HTTP clients report as an error. A hole in the log (tiers.h)
+ * is named in the member "lost", and in a header if the first slice has met it.
  */
 #include "serve/http/query_answer.h"
 

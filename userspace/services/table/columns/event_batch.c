@@ -153,8 +153,8 @@ int event_batch_open(struct event_batch **ret, const struct column_schema *schem
     for (unsigned i = 0; i < schema->columns; i++)
         b->of[schema->column[i]->id] = &b->rows.vector[i];
     for (enum part part = 0; part < PARTS; part++) {
-        for (const struct step *s = event_parts[part].step; s < event_parts[part].step + event_parts[part].steps;
-             s++) {
+        for (const struct step *s = event_parts[part].step;
+             s < event_parts[part].step + event_parts[part].steps; s++) {
             b->has_part[part] |= b->of[s->column] != NULL;
             if (s->member != NULL)
                 prepare_member(b, s);

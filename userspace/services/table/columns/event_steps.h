@@ -87,8 +87,8 @@ struct event_batch {
     char json[3 * EVENT_MADE_BYTES_MAX]; /* an escape has three times the bytes of U+0080 */
 };
 
-__attribute__((always_inline)) static inline bool event_put_word(struct column_vector *v, uint32_t row, const struct word word[WORDS],
-                     uint64_t n)
+__attribute__((always_inline)) static inline bool
+event_put_word(struct column_vector *v, uint32_t row, const struct word word[WORDS], uint64_t n)
 {
     uint8_t *to;
 
