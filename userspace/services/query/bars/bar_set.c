@@ -42,6 +42,7 @@ void bar_set_fini(struct bar_set *s)
 {
     free(s->at);
     free(s->turnover);
+    free(s->rising_in);
     free(s->order);
     free(s->series);
     free(s->late);
@@ -67,18 +68,23 @@ static uint32_t bars_max(const struct bar_set *s) { return s->bars_max ?: QUERY_
 static int grow_bars(struct bar_set *s)
 {
     const uint32_t room = MIN(MAX(ROOM_GROWTH * s->room, ROOM_MIN), bars_max(s));
-    struct bar *at = alloc_larger(s->at, s->n * sizeof *at, room * sizeof *at);
+    struct bar *at = realloc(s->at, room * sizeof *at);
 
     if (at == NULL)
         return -ENOMEM;
     s->at = at;
     if (s->has_turnover) {
-        struct turnover *t = alloc_larger(s->turnover, s->n * sizeof *t, room * sizeof *t);
+        struct turnover *t = realloc(s->turnover, room * sizeof *t);
 
         if (t == NULL)
             return -ENOMEM;
         s->turnover = t;
     }
+    uint32_t *rising_in = realloc(s->rising_in, room * sizeof *rising_in);
+
+    if (rising_in == NULL)
+        return -ENOMEM;
+    s->rising_in = rising_in;
     s->room = room;
     return 0;
 }
@@ -100,6 +106,7 @@ static inline int make_bar(struct bar_set *s, uint32_t symbol, uint64_t time_ns,
         memset((char *)b + at, 0, sizeof *b / 3);
     b->time_ns = time_ns;
     b->symbol = symbol;
+    s->rising_in[s->n] = 0;
     *ret = ++s->n;
     return 0;
 }
@@ -207,6 +214,7 @@ int bar_set_get(struct bar_set *s, uint32_t symbol, uint64_t time_ns, bool is_be
         e = make_bar(s, symbol, time_ns, &number);
         if (e < 0)
             return e;
+        s->rising_in[number - 1] = symbol + 1;
         series->latest = number;
         series->latest_ns = time_ns;
         series->rising++;
@@ -444,16 +452,12 @@ static int place_series(struct bar_set *s, const struct names *symbols)
     return 0;
 }
 
+/* It does not read the bars, which are too large for the caches. */
 static void place_rising(struct bar_set *s)
 {
-    uint32_t late = 0;
-
-    for (uint32_t i = 0; i < s->n; i++) {
-        if (late < s->lates && s->late[late].bar == i)
-            late++;
-        else if (!s->at[i].is_outside)
-            s->order[s->series[s->at[i].symbol].place++] = i;
-    }
+    for (uint32_t i = 0; i < s->n; i++)
+        if (s->rising_in[i] != 0)
+            s->order[s->series[s->rising_in[i] - 1].place++] = i;
 }
 
 static int by_symbol_and_time(const void *a, const void *b)

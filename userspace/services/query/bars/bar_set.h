@@ -64,6 +64,8 @@ struct bar_set {
 
     struct bar *at;
     struct turnover *turnover;
+    /* For each bar that was made as its symbol's latest: that symbol + 1. For others: 0. */
+    uint32_t *rising_in;
     uint32_t n, room;
     uint32_t *order; /* after bar_set_end(): the bars that are not outside, by symbol and time */
     uint32_t ordered, order_room;

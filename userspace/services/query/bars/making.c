@@ -154,10 +154,8 @@ uint32_t making_date(const struct making *m, uint64_t ns, uint64_t length_ns)
     return dates_of_bar(ns, length_ns, z != NULL ? zone_offset_s(z, (int64_t)(ns / NS_PER_S)) : 0);
 }
 
-void making_period(struct making *m, const struct calendar *c, uint64_t ns)
+void making_seek(struct making *m, const struct calendar *c, uint64_t ns)
 {
-    if (ns >= m->period.from_ns && ns < m->period.until_ns && c == m->period_calendar)
-        return;
     if (c != m->period_calendar)
         m->range = making_range(m, c);
     m->period = periods_seek(&m->periods, c, &m->cursor, ns);

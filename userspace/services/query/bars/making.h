@@ -175,8 +175,20 @@ struct dated_range making_range(const struct making *m, const struct calendar *c
 struct period making_days(const struct making *m, uint64_t ns);
 /* The date of a stored bar, or 0 if it has none or the query has sessions. */
 uint32_t making_date(const struct making *m, uint64_t ns, uint64_t length_ns);
+/* The slow way of making_period(). */
+void making_seek(struct making *m, const struct calendar *c, uint64_t ns);
+
 /* Finds the period of a moment as m->period, and the calendar's range as m->range. */
-void making_period(struct making *m, const struct calendar *c, uint64_t ns);
+static inline void making_period(struct making *m, const struct calendar *c, uint64_t ns)
+{
+    if (c == m->period_calendar && ns >= m->period.from_ns && ns < m->period.until_ns)
+        return;
+    if (c == m->period_calendar && m->cursor.divides && periods_cursor_has(&m->cursor, c, ns))
+        periods_divide(&m->periods, &m->cursor.hours, ns, &m->period);
+    else
+        making_seek(m, c, ns);
+}
+
 /* Finds m->chosen, once. Returns 0, or an error with a sentence. */
 int making_read_setting(struct making *m);
 /* For trades that may have special sale conditions. Returns 0 if they need no look, 1 if nobody has

@@ -3,9 +3,6 @@
  */
 #include "query/bars/periods.h"
 
-#include <sys/param.h>
-
-#include "base/clock.h"
 #include "base/date.h"
 
 #define MONDAY_S        (3 * PERIODS_DAY_S) /* 1970-01-01 is a Thursday */
@@ -115,32 +112,36 @@ static struct period find_without_sessions(const struct periods *p, uint64_t ns)
     return period_of(from_s, next_begin_s(p, from_s));
 }
 
-/* The period of a moment in these hours of find_hours(). */
-static struct period find_in_hours(const struct periods *p, const struct calendar *c,
-                                   struct period found, uint64_t ns)
+static void move_cursor(const struct periods *p, const struct calendar *c,
+                        struct periods_cursor *cursor, uint64_t ns)
 {
-    const uint64_t length_ns = (uint64_t)p->length_s * NS_PER_S;
+    static const struct period all_time = { .until_ns = UINT64_MAX, .is_open = true };
 
-    if (found.is_open && periods_are_days(p)) {
-        const int64_t date = calendar_trade_date(c, local_day(c->zone, c->day_begins_s, ns));
-
-        found.time_ns =
-            ns_of(zone_reached_s(p->zone ?: c->zone, round_down(p, date * PERIODS_DAY_S)));
-    } else if (found.is_open) {
-        found.time_ns = found.from_ns = ns - (ns - found.from_ns) % length_ns;
-        found.until_ns = found.from_ns + MIN(found.until_ns - found.from_ns, length_ns);
-    }
-    return found;
+    cursor->calendar = c;
+    cursor->hours = p->sessions != 0 ? find_hours(p->sessions, c, ns) : all_time;
+    cursor->divides = cursor->hours.is_open && !periods_are_days(p) &&
+                      (p->sessions != 0 || (!p->from_monday && p->months == 0));
 }
 
 struct period periods_seek(const struct periods *p, const struct calendar *c,
                            struct periods_cursor *cursor, uint64_t ns)
 {
-    if (p->sessions == 0)
-        return find_without_sessions(p, ns);
-    if (c != cursor->calendar || ns < cursor->hours.from_ns || ns >= cursor->hours.until_ns)
-        *cursor = (struct periods_cursor){ c, find_hours(p->sessions, c, ns) };
-    return find_in_hours(p, c, cursor->hours, ns);
+    struct period found;
+
+    if (!periods_cursor_has(cursor, c, ns))
+        move_cursor(p, c, cursor, ns);
+    found = cursor->hours;
+    if (cursor->divides) {
+        periods_divide(p, &cursor->hours, ns, &found);
+    } else if (p->sessions == 0) {
+        found = find_without_sessions(p, ns);
+    } else if (found.is_open) {
+        const int64_t date = calendar_trade_date(c, local_day(c->zone, c->day_begins_s, ns));
+
+        found.time_ns =
+            ns_of(zone_reached_s(p->zone ?: c->zone, round_down(p, date * PERIODS_DAY_S)));
+    }
+    return found;
 }
 
 struct period periods_find(const struct periods *p, const struct calendar *c, uint64_t ns)

@@ -10,7 +10,10 @@
 #ifndef SLUICE_STORE_BARS_PERIODS_H
 #define SLUICE_STORE_BARS_PERIODS_H
 
+#include <sys/param.h>
+
 #include "base/calendar/calendar.h"
+#include "base/clock.h"
 
 #define PERIODS_DAY_S    86400
 #define PERIODS_NO_BAR   UINT64_MAX
@@ -42,11 +45,30 @@ struct period periods_find(const struct periods *p, const struct calendar *c, ui
 struct periods_cursor {
     const struct calendar *calendar;
     struct period hours;
+    bool divides; /* periods_divide() finds the periods in these hours */
 };
 
 /* As periods_find(), but quicker for moments that are close to one another. */
 struct period periods_seek(const struct periods *p, const struct calendar *c,
                            struct periods_cursor *cursor, uint64_t ns);
+
+static inline bool periods_cursor_has(const struct periods_cursor *cursor, const struct calendar *c,
+                                      uint64_t ns)
+{
+    return c == cursor->calendar && ns >= cursor->hours.from_ns && ns < cursor->hours.until_ns;
+}
+
+/* The period of a moment in these open hours, if periods are counted from their beginning. */
+static inline void periods_divide(const struct periods *p, const struct period *hours, uint64_t ns,
+                                  struct period *ret)
+{
+    const uint64_t length_ns = (uint64_t)p->length_s * NS_PER_S;
+    const uint64_t from_ns = ns - (ns - hours->from_ns) % length_ns;
+
+    ret->time_ns = ret->from_ns = from_ns;
+    ret->until_ns = from_ns + MIN(hours->until_ns - from_ns, length_ns);
+    ret->is_open = true;
+}
 
 /* The moment at which an auction counts that was reported at ns: the nearest one in that day's
  * regular session, or in its extended one if p has that. It is ns if there is none. */
