@@ -311,7 +311,7 @@ int bar_add_conditional(struct bar_set *s, struct bar *b, struct bar_price price
         for (uint32_t i = 0; i < all; i++)
             if (!is_void(&s->at[s->waiting[i].bar], &s->waiting[i]))
                 s->waiting[s->waitings++] = s->waiting[i];
-        if (s->waitings >= bars_max(s))
+        if (s->waitings >= QUERY_GROUPS_MAX)
             return -E2BIG;
         if (!ALLOC_GROW(s->waiting, s->waitings_room, 2 * s->waitings + 1))
             return -ENOMEM;

@@ -5,7 +5,8 @@
  * Among these, the trades of each source take that source's places in the order of their sequence.
  *
  * Thread:  one owner.
- * Memory:  BAR_SET_BYTES for each bar; at most bars_max bars, and as many conditional prices.
+ * Memory:  BAR_SET_BYTES for each bar; at most bars_max bars, and QUERY_GROUPS_MAX conditional
+ *          prices.
  * Errors:  -E2BIG; -ENOMEM.
  */
 #ifndef SLUICE_STORE_BARS_BAR_SET_H
@@ -49,7 +50,7 @@ struct bar {
 };
 _Static_assert(sizeof(struct bar) == 192, "three cache lines");
 
-/* With the bar's turnover, and its places in the order and in the hash table. */
+/* With the bar's turnover, and what finds and orders it. */
 #define BAR_SET_BYTES (sizeof(struct bar) + sizeof(struct turnover) + 24)
 
 struct bar_series;

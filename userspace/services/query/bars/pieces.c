@@ -112,7 +112,7 @@ static void choose_window(struct pieces *p, const struct making *m)
     assert(begin_ns < piece->outlook.to_ns);
     p->window_ns = MAX(p->window_ns, length_ns(m));
     piece->to_ns = p->window_ns < piece->outlook.to_ns - begin_ns ? begin_ns + p->window_ns : 0;
-    piece->bars_max = p->bars_max;
+    piece->bars_max = p->bars_max + 2; /* those outside remain, however short the window is */
 }
 
 /* Takes as many symbols as fit, from this one on. */
