@@ -28,6 +28,9 @@
 #define STRIPE_PAYLOAD_MAX (8u << 20)
 #define STRIPE_CHUNK_BITS  10u
 #define STRIPE_CHUNK_ROWS  (1u << STRIPE_CHUNK_BITS)
+#define STRIPE_COLUMNS_MAX 128u
+#define STRIPE_LAYOUTS_MAX 2048u
+#define STRIPE_CHUNKS_MAX  (STRIPE_EVENTS_MAX / STRIPE_CHUNK_ROWS + BLOCK_TYPES)
 #define STRIPE_EVENT_BYTES (UINT16_MAX + 128u)       /* room for a restored event */
 #define STRIPE_BYTES_MAX   (16 * STRIPE_PAYLOAD_MAX) /* as it is stored */
 
@@ -131,7 +134,8 @@ const struct stripe_record *stripe_record_at(const struct stripe *s, uint32_t pl
 struct stripe_vector {
     const uint64_t *value;
     const uint8_t *text;
-    uint32_t mask; /* 0: all rows have value[0] */
+    uint64_t highest; /* of its numbers */
+    uint32_t mask;    /* 0: all rows have value[0] */
 };
 
 static inline uint64_t stripe_value(const struct stripe_vector *v, uint32_t row)

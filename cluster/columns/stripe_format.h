@@ -32,11 +32,8 @@
 #include "cluster/columns/stripe.h"
 
 #define STRIPE_VERSION       1u
-#define STRIPE_COLUMNS_MAX   128u
-#define STRIPE_LAYOUTS_MAX   2048u
 #define STRIPE_STEPS_MAX     96u
 #define STRIPE_WORDS_MAX     64u /* texts in a chunk's dictionary */
-#define STRIPE_CHUNKS_MAX    (STRIPE_EVENTS_MAX / STRIPE_CHUNK_ROWS + BLOCK_TYPES)
 #define STRIPE_DIRECTORY_MAX (2 * STRIPE_PAYLOAD_MAX)
 #define STRIPE_SLACK_BYTES   16u
 

@@ -19,7 +19,7 @@ struct slab {
 };
 
 static const uint64_t zero[1 + STRIPE_SLACK_BYTES / sizeof(uint64_t)];
-static const struct stripe_vector absent = { zero, (const uint8_t *)zero, 0 };
+static const struct stripe_vector absent = { zero, (const uint8_t *)zero, 0, 0 };
 
 int stripe_reader_open(struct stripe_reader **ret)
 {
@@ -146,9 +146,9 @@ struct loading {
     bool has_heavy;
 };
 
-/* Decodes numbers from lowest to highest. *ret has one number if ret_mask gets 0. */
+/* Decodes numbers from lowest to highest into *ret, and lets the vector have them. */
 static int load_numbers(struct loading *l, struct stripe_cursor *c, uint64_t lowest,
-                        uint64_t highest, uint64_t **ret, uint32_t *ret_mask)
+                        uint64_t highest, uint64_t **ret, struct stripe_vector *ret_vector)
 {
     const struct numbers head = numbers_begin(c);
     const uint32_t n = head.unit != 0 ? l->chunk->rows : 1;
@@ -157,7 +157,8 @@ static int load_numbers(struct loading *l, struct stripe_cursor *c, uint64_t low
         return -EILSEQ;
     if ((*ret = take_memory(l->reader, n * sizeof **ret)) == NULL)
         return -ENOMEM;
-    *ret_mask = head.unit != 0 ? STRIPE_CHUNK_ROWS - 1 : 0;
+    *ret_vector = (struct stripe_vector){ *ret, absent.text, head.highest,
+                                          head.unit != 0 ? STRIPE_CHUNK_ROWS - 1 : 0 };
     **ret = head.lowest;
     if (head.unit != 0)
         numbers_unpack(c, &head, n, *ret);
@@ -180,14 +181,13 @@ static int load_words(struct loading *l, struct stripe_cursor *c, unsigned words
     }
     const size_t bytes = (size_t)(c->left.at - begin) + STRIPE_SLACK_BYTES;
 
-    if ((e = load_numbers(l, c, 0, words - 1, &value, &ret->mask)) < 0)
+    if ((e = load_numbers(l, c, 0, words - 1, &value, ret)) < 0)
         return e;
     if ((text = take_memory(l->reader, bytes)) == NULL)
         return -ENOMEM;
     for (uint32_t i = 0, n = ret->mask != 0 ? l->chunk->rows : 1; i < n; i++)
         value[i] = word[value[i]];
     ret->text = memcpy(text, begin, bytes);
-    ret->value = value;
     return 0;
 }
 
@@ -198,8 +198,8 @@ static int load_texts(struct loading *l, struct stripe_cursor *c, struct stripe_
     const size_t bytes = stripe_take(c, l->chunk->heavy.bytes - offset);
     uint64_t *length, *value;
     size_t plain_bytes = 0;
-    uint32_t mask;
-    int e = load_numbers(l, c, 0, UINT16_MAX, &length, &mask);
+    int e = load_numbers(l, c, 0, UINT16_MAX, &length, ret);
+    const uint32_t mask = ret->mask;
 
     if (e == 0 && !l->has_heavy)
         e = read_piece(l->from, l->chunk->heavy, &r->heavy);
@@ -240,9 +240,7 @@ static int load_column(struct loading *l, unsigned column, struct stripe_cursor 
 
         e = words > 0 ? load_words(l, c, words, &v) : load_texts(l, c, &v);
     } else {
-        e = load_numbers(l, c, column == STRIPE_TIME ? l->chunk->time_min : 0, highest, &value,
-                         &v.mask);
-        v.value = value;
+        e = load_numbers(l, c, column == STRIPE_TIME ? l->chunk->time_min : 0, highest, &value, &v);
     }
     if (e == 0 && wire_left(&c->left) > 0)
         e = -EILSEQ;

@@ -9,6 +9,7 @@
 #include "cluster/log/block_lean.h"
 #include "proto/event.pb.h"
 
+#define AHEAD            16u /* events */
 #define TAG(field, type) (sluice_v1_Event_##field##_tag << 3 | (type))
 
 /* It may write STRIPE_SLACK_BYTES more. */
@@ -94,6 +95,30 @@ int stripe_restore_event(const struct stripe_reader *r, uint32_t chunk, uint32_t
     return (int)(to - ret);
 }
 
+/* Neighbours in the log lie far apart in the columns, so nearly every value is a cache miss. This
+ * asks for the values of a later event, and for the texts of one whose values have arrived.
+ * Unless it is inlined, gcc drops the call as one without effect. */
+__attribute__((always_inline)) static inline void prefetch_events(const struct stripe_reader *r,
+                                                                  uint32_t place)
+{
+    const uint32_t last = r->stripe->events - 1, columns = r->stripe->columns;
+    const struct stripe_row far = r->row[MIN(place + AHEAD, last)];
+    const struct stripe_row near = r->row[MIN(place + AHEAD / 2, last)];
+    const struct stripe_vector *v = r->vector[far.chunk];
+
+    for (unsigned i = STRIPE_TIME; i < columns; i++)
+        __builtin_prefetch(&v[i].value[far.row & v[i].mask]);
+    __builtin_prefetch(&r->stripe->symbol[far.symbol]);
+    __builtin_prefetch(r->stripe->symbol[near.symbol].text);
+    v = r->vector[near.chunk];
+    for (unsigned i = STRIPE_FIELDS; i < columns; i++) {
+        if (v[i].mask != 0 && stripe_has_texts(&r->stripe->column[i])) {
+            __builtin_prefetch(stripe_text(&v[i], near.row).at);
+            __builtin_prefetch(stripe_text(&v[i], near.row).end);
+        }
+    }
+}
+
 /* Restores the block's events, which end at most at `limit`. Returns their end, or an error. */
 static int restore_events(const struct stripe_reader *r, const struct stripe_record *record,
                           const uint8_t *hash_key, uint8_t *payload, uint32_t limit,
@@ -104,8 +129,10 @@ static int restore_events(const struct stripe_reader *r, const struct stripe_rec
 
     for (struct block_desc *d = desc; d < desc + record->events; d++, place++) {
         const struct stripe_row at = r->row[place];
-        const int bytes = stripe_restore_event(r, at.chunk, at.row, at.symbol, UINT32_MAX, event);
+        int bytes;
 
+        prefetch_events(r, place);
+        bytes = stripe_restore_event(r, at.chunk, at.row, at.symbol, UINT32_MAX, event);
         if (bytes <= 0 || end + (uint32_t)bytes > limit ||
             !block_describe(hash_key, event, (uint32_t)bytes, d))
             return -EILSEQ;

@@ -18,18 +18,27 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { AS_EVENTS, OVER_PIECES, OVER_DIRECTORY, WAYS };
 
-static struct stripe_writer *writer;
 static struct chain chain = { .term = 1 << 20, .time_ns = SAMPLE_TIME_NS };
 static struct buffer sound;
 static struct stripe_extent extent;
+
+static struct stripe_extent write_stripe(const struct chain *c, struct buffer *ret)
+{
+    struct stripe_writer *w;
+    const int e = stripe_writer_open(&w);
+
+    assert(e == 0);
+    const struct stripe_extent x = stripe_rig_write(w, c, ret);
+
+    stripe_writer_close(w);
+    return x;
+}
 
 static void make_sound(void)
 {
     static uint8_t event[SAMPLE_BYTES_MAX];
     const struct wire padded = wire_init("\x08\x81\0", 3);
-    const int e = stripe_writer_open(&writer);
 
-    assert(e == 0);
     for (unsigned i = 0; i < 90; i++) {
         const struct sample s = { .type = i < 80 ? 1 : 1 + i % 3, .n = i, .attributes = i > 85 };
 
@@ -39,7 +48,7 @@ static void make_sound(void)
     }
     stripe_rig_add_block(&chain, &padded, 1, 7);
     chain_add(&chain, LOG_SEAL, "seal", 4);
-    extent = stripe_rig_write(writer, &chain, &sound);
+    extent = write_stripe(&chain, &sound);
 }
 
 static void round_trip(const uint8_t *data, size_t size)
@@ -55,7 +64,7 @@ static void round_trip(const uint8_t *data, size_t size)
     if (n == 0)
         return;
     stripe_rig_add_block(&c, event, n, size);
-    const struct stripe_extent x = stripe_rig_write(writer, &c, &b);
+    const struct stripe_extent x = write_stripe(&c, &b);
     const struct byte_source from = byte_source_memory(b.data, b.bytes, "fuzzed");
     const int e = stripe_open(&s, &from, x) ?: stripe_rig_compare(s, &from, &c);
 
@@ -111,7 +120,7 @@ static void read_forged(unsigned way, const uint8_t *data, size_t size)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    if (writer == NULL)
+    if (sound.bytes == 0)
         make_sound();
     if (size > 0 && data[0] % WAYS == AS_EVENTS)
         round_trip(data + 1, size - 1);

@@ -212,6 +212,9 @@ def test_all_cases_in_every_form_of_the_log(apart: bool) -> None:
         last = node.status().last_index
         node.cli("wait", "--for", "indexed")
         node.check_cases("command" if apart else "dir")
+        for symbol in "EXCHANGES", "MATCHED", "LONDON", "PARIS", "ODD_NONE":  # bars by minute answer these
+            query = f"symbol={symbol}&length=1m&scan-max=1&{CASES[symbol].query}"
+            assert node.bars(query) == expected(CASES[symbol].counted, LENGTHS["1m"])
         node.set("log.packs", "on")
     archive: dict[str, Any] = {name.replace("__", "."): value for name, value in EAGER.items()}
     os.mkdir(bucket := os.path.join(WORK, f"bucket-{apart}"))
@@ -219,9 +222,6 @@ def test_all_cases_in_every_form_of_the_log(apart: bool) -> None:
     with node:
         node.archive(last)
         node.check_cases()
-        for symbol in "EXCHANGES", "MATCHED", "LONDON", "PARIS", "ODD_NONE":  # the summaries answer these
-            query = f"symbol={symbol}&length=1m&scan-max=1&{CASES[symbol].query}"
-            assert node.bars(query) == expected(CASES[symbol].counted, LENGTHS["1m"])
 
 
 def test_the_data_of_release_0_8_is_checked_or_says_that_it_is_not() -> None:

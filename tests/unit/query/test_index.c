@@ -244,7 +244,7 @@ static void an_index_has_what_its_segment_has(void **state)
         index_close(x);
         assert_int_equal(index_verify(h->fd, &h->list.at[i], NULL), 0);
     }
-    assert_true(copies[false] > 0 && copies[true] > 0); /* the busy symbols have none */
+    assert_true(copies[false] > 0 && copies[true] == 0); /* its stripes have the events */
 }
 
 static void many_symbols_share_pages(void **state)

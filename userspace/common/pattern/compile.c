@@ -216,6 +216,16 @@ static bool object_asks_for(const struct pattern_object *o, int member)
     return false;
 }
 
+uint32_t pattern_fields(const struct pattern *p)
+{
+    uint32_t fields = p->is_of_envelope ? UINT32_MAX : 0;
+
+    assert(p->of == PATTERN_OF_EVENTS);
+    for (unsigned member = 0; member < event_members(); member++)
+        fields |= object_asks_for(&p->top, (int)member) ? event_member_fields(member) : 0;
+    return fields;
+}
+
 bool pattern_asks_for(const struct pattern *p, const char *member)
 {
     assert(p->of == PATTERN_OF_EVENTS);

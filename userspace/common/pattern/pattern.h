@@ -44,6 +44,10 @@ bool pattern_is_of_envelope(const struct pattern *p);
 /* Has the pattern a condition for this member of an event's top? For PATTERN_OF_EVENTS alone. */
 bool pattern_asks_for(const struct pattern *p, const char *member);
 
+/* The fields of an event that it reads, as a set of base/protobuf/event_vectors.h. For
+ * PATTERN_OF_EVENTS alone. */
+uint32_t pattern_fields(const struct pattern *p);
+
 /* Does the pattern require this member of an event's top to equal one of some texts? Those are
  * given to each(), which returns false to say no. For PATTERN_OF_EVENTS alone. */
 bool pattern_texts_of(const struct pattern *p, const char *member,

@@ -20,6 +20,7 @@ enum unpacked_kind {
     UNPACKED_SUMMARY,
     UNPACKED_SCORES,
     UNPACKED_FRAME,
+    UNPACKED_STRIPE, /* its directory */
     UNPACKED_FILTER,
     UNPACKED_FRAME_KEYS,
     UNPACKED_SPANS,

@@ -316,23 +316,49 @@ static int give_event(void *arg, const struct event_out *event)
     return e;
 }
 
+static int give_vectors(void *arg, const struct event_vectors *events, struct query_place last)
+{
+    struct asking *a = arg;
+    const int e = a->sink->vectors(a->sink->arg, events);
+
+    a->result->last = last;
+    a->result->cut = e > 0;
+    return e;
+}
+
+static struct query_reader reader_of(struct asking *a)
+{
+    const sluice_v1_QueryRequest *r = a->request;
+
+    return (struct query_reader){ r->newest_first,
+                                  r->limit,
+                                  { r->after_index, r->after_slot, r->after_epoch },
+                                  give_event,
+                                  a,
+                                  a->sink->fields ?: UINT32_MAX,
+                                  a->sink->vectors != NULL ? give_vectors : NULL,
+                                  .scans = a->from->scans };
+}
+
 static int give_events(struct asking *a)
 {
     const sluice_v1_QueryRequest *r = a->request;
-    const struct query_place after = { r->after_index, r->after_slot, r->after_epoch };
-    const int e = find_dates(a);
+    struct query_reader to = reader_of(a);
+    int e;
 
-    if (e != 0)
+    if (r->market != sluice_v1_QueryRequest_Market_NO_MARKET)
+        return market_give(a->from->market ?: &a->market, a->from->parts, &a->query, r, &to,
+                           a->result);
+    if ((e = find_dates(a)) != 0)
         return e;
     dates_apply(a->dates, &a->query);
     if (r->log_order)
-        return query_log_order(a->from->parts, &a->query, r->limit, after, give_event, a,
+        return query_log_order(a->from->parts, &a->query, r->limit, to.after, give_event, a,
                                a->result);
     if (r->as_sent || r->withdrawal != 0)
-        return query_events(a->from->parts, &a->query, r->newest_first, r->limit, after, give_event,
-                            a, a->result);
-    return standing_events(a->from->standing ?: &a->standing, a->from->parts, &a->query,
-                           r->newest_first, r->limit, after, give_event, a, a->result);
+        return query_read(a->from->parts, &a->query, &to, a->result);
+    return standing_read(a->from->standing ?: &a->standing, a->from->parts, &a->query, &to,
+                         a->result);
 }
 
 static int give(struct asking *a, char error[ANSWER_ERROR_BYTES])
@@ -341,9 +367,6 @@ static int give(struct asking *a, char error[ANSWER_ERROR_BYTES])
 
     switch (r->what) {
     case sluice_v1_QueryRequest_What_EVENTS:
-        if (r->market != sluice_v1_QueryRequest_Market_NO_MARKET)
-            return market_give(a->from->market ?: &a->market, a->from->parts, &a->query, r,
-                               give_event, a, a->result);
         return give_events(a);
     case sluice_v1_QueryRequest_What_BARS:
     case sluice_v1_QueryRequest_What_BARS_WITH_OPTIONS:

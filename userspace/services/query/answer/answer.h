@@ -51,6 +51,7 @@ struct answer_from {
     struct bars_setting bars_setting;
     struct dates *dates;                /* for all slices; NULL: there is one */
     struct standing *standing;          /* the same */
+    struct scans **scans;               /* the same */
     bool counts_withdrawn;              /* for query_result.withdrawn */
     struct unreplaced_periods *periods; /* gets the times of those events; may be NULL */
     const struct watch_list *watch;     /* beside the request; may be NULL */

@@ -114,6 +114,7 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
                                 .bars_setting = q->bars_setting,
                                 .dates = &q->dates,
                                 .standing = &q->standing,
+                                .scans = &q->scans,
                                 .hole = &q->hole };
 
     if (q->end.last_index == 0)
@@ -404,6 +405,7 @@ void live_query_fini(struct live_query *q)
     market_free(q->market);
     bars_free(q->bars);
     standing_fini(&q->standing);
+    scans_close(q->scans);
     watch_list_fini(&q->watch);
 }
 

@@ -17,6 +17,7 @@
 #include "proto/event.pb.h"
 #include "query/bars/daily_numbers.h"
 #include "query/bars/making.h"
+#include "query/engine/scan.h"
 #include "query/engine/visible.h"
 
 #define BETWEEN_EVENTS 256u   /* cost about as much as finding a minute in an index */
@@ -676,6 +677,16 @@ const struct change *amendments_change(const struct changes *c, const struct eve
     return c->n > 0 ? bsearch(trade, c->at, c->n, sizeof *c->at, by_place) : NULL;
 }
 
+bool amendments_change_row(const struct changes *c, const struct scan *scan,
+                           const struct scan_row *row)
+{
+    if (c->n == 0 || (row->flags & ROW_HAS_TRADE_ID) == 0)
+        return false;
+    const struct query_place at = scan_place(scan, row);
+
+    return amendments_change(c, &(struct event_out){ .index = at.index, .slot = at.slot }) != NULL;
+}
+
 int amendments_correct(struct changes *c, const struct change *change,
                        const struct event_out *trade, struct event_out *ret)
 {
@@ -703,7 +714,8 @@ int amendments_correct(struct changes *c, const struct change *change,
     const uint32_t replaced = is_whole ? 1u << sluice_v1_Event_extra_tag : 0;
 
     to = wire_copy_fields(c->corrected, event, ~(1u << sluice_v1_Event_trade_tag | replaced));
-    to = wire_copy_bytes(to, sluice_v1_Event_trade_tag, detail, detail_bytes); /* it has an id */
+    *to++ = sluice_v1_Event_trade_tag << 3 | WIRE_LENGTH; /* also if its reader needs no field */
+    to = mempcpy(wire_put_varint(to, detail_bytes), detail, detail_bytes);
     to = wire_copy_bytes(to, sluice_v1_Event_extra_tag,
                          c->values + change->values_at + change->values_bytes,
                          is_whole ? change->extra_bytes : 0);

@@ -69,6 +69,9 @@ int amendments_within(struct parts *p, const struct query *q, struct query_resul
 
 /* NULL: this trade is unchanged. */
 const struct change *amendments_change(const struct changes *c, const struct event_out *trade);
+/* Has the trade in this row of a scan changed? */
+bool amendments_change_row(const struct changes *c, const struct scan *scan,
+                           const struct scan_row *row);
 
 /* Makes the trade as its correction leaves it. Its bytes are borrowed from c until the next call.
  * Returns 0, -ENOMEM, or -EMSGSIZE if no event may be so long. */

@@ -59,11 +59,24 @@ static void read_fields(struct detail *ret, struct wire w)
     }
 }
 
+int making_names(struct making *m, const void *source, size_t source_bytes, const void *symbol,
+                 size_t symbol_bytes, struct detail *ret)
+{
+    const int64_t of_source = names_get_hinted(&m->names, &m->source_hint, 0, source, source_bytes);
+    const int64_t of_symbol =
+        names_get_hinted(&m->symbols, &m->symbol_hint, 0, symbol, symbol_bytes);
+
+    if (of_source < 0 || of_symbol < 0)
+        return -ENOMEM;
+    ret->source = (uint32_t)of_source;
+    ret->symbol = (uint32_t)of_symbol;
+    return m->names.n + m->symbols.n <= 2 * QUERY_GROUPS_MAX ? 0 : -E2BIG;
+}
+
 int making_detail(struct making *m, const struct event_out *event, uint32_t which,
                   struct detail *ret)
 {
     struct index_fields f;
-    int64_t source, symbol;
 
     index_fields_read(&f, event->event, event->event_bytes);
     if (f.which != which) {
@@ -74,13 +87,9 @@ int making_detail(struct making *m, const struct event_out *event, uint32_t whic
         if (f.which != which)
             return 0;
     }
-    source = names_get_hinted(&m->names, &m->source_hint, 0, f.source, f.source_bytes);
-    symbol = names_get_hinted(&m->symbols, &m->symbol_hint, 0, f.symbol, f.symbol_bytes);
-    if (source < 0 || symbol < 0)
-        return -ENOMEM;
-    *ret = (struct detail){ .source = (uint32_t)source, .symbol = (uint32_t)symbol };
+    *ret = (struct detail){ 0 };
     read_fields(ret, wire_init(f.detail, f.detail_bytes));
-    return m->names.n + m->symbols.n <= 2 * QUERY_GROUPS_MAX ? 1 : -E2BIG;
+    return making_names(m, f.source, f.source_bytes, f.symbol, f.symbol_bytes, ret) ?: 1;
 }
 
 bool making_is_trade(const struct event_out *event)

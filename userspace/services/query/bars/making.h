@@ -159,6 +159,9 @@ void making_fini(struct making *m);
 /* Forgets a piece, and keeps the memory of its bars. */
 void making_clear(struct making *m);
 
+/* Gives the detail the numbers of these names. */
+int making_names(struct making *m, const void *source, size_t source_bytes, const void *symbol,
+                 size_t symbol_bytes, struct detail *ret);
 /* which: the field of the event that has the detail. Returns 1, 0 if it has none, or -ENOMEM. */
 int making_detail(struct making *m, const struct event_out *event, uint32_t which,
                   struct detail *ret);

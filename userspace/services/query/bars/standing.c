@@ -8,6 +8,7 @@
 
 #include "base/alloc.h"
 #include "proto/event.pb.h"
+#include "query/engine/scan.h"
 #include "query/index/format/fields.h"
 
 #define WIDTH_NS_MIN NS_PER_S
@@ -61,43 +62,33 @@ struct giving {
     struct standing *standing;
     struct parts *parts;
     const struct query *query;
-    bool newest_first;
-    uint64_t limit, given;
-    int (*each)(void *arg, const struct event_out *event);
-    void *arg;
+    struct query_reader *to;
     struct query_result *result;
-    int error; /* of a window; query_events() would take it for its own, and might go on */
+    int error; /* of a window; query_read() would take it for its own, and might go on */
 };
 
 static int give(struct giving *g, const struct event_out *event)
 {
     const int e = matches(g->query, event);
 
-    if (e <= 0)
-        return e;
-    g->given++;
-    return g->each(g->arg, event) ?: g->given == g->limit;
+    return e <= 0 ? e : query_give(g->to, event);
 }
 
-/* In a window without any amendment, no event has to be decoded. */
-static int on_event(void *arg, const struct event_out *event)
+static bool is_in_window(const struct standing *s, uint64_t ns)
 {
-    struct giving *g = arg;
+    return ns >= s->from_ns && ns < s->to_ns;
+}
+
+/* For a trade with an id. */
+static int give_trade(struct giving *g, const struct event_out *event)
+{
     struct standing *s = g->standing;
-    const bool is_in_window = event->time_ns >= s->from_ns && event->time_ns < s->to_ns;
     const struct change *change;
     struct event_out corrected;
-    struct index_fields f;
 
-    if (is_in_window && s->changes.amendments == 0)
-        return give(g, event);
-    index_fields_of(&f, event);
-    if (f.amends)
-        return 0;
-    if (!f.has_trade || (f.texts & 1u << sluice_v1_Trade_trade_id_tag) == 0)
-        return give(g, event);
-    if (!is_in_window)
-        g->error = move_window(s, g->parts, g->query, event->time_ns, g->newest_first, g->result);
+    if (!is_in_window(s, event->time_ns))
+        g->error =
+            move_window(s, g->parts, g->query, event->time_ns, g->to->newest_first, g->result);
     if (g->error != 0)
         return 1;
     change = amendments_change(&s->changes, event);
@@ -108,20 +99,65 @@ static int on_event(void *arg, const struct event_out *event)
     return amendments_correct(&s->changes, change, event, &corrected) ?: give(g, &corrected);
 }
 
-int standing_events(struct standing *s, struct parts *p, const struct query *q, bool newest_first,
-                    uint64_t limit, struct query_place after,
-                    int (*each)(void *arg, const struct event_out *event), void *arg,
-                    struct query_result *ret)
+/* In a window without any amendment, no event has to be decoded. */
+static int on_event(void *arg, const struct event_out *event)
 {
-    struct giving g = { s, p, q, newest_first, limit, 0, each, arg, ret, 0 };
-    struct query unfiltered = *q;
+    struct giving *g = arg;
+    struct index_fields f;
+
+    if (is_in_window(g->standing, event->time_ns) && g->standing->changes.amendments == 0)
+        return give(g, event);
+    index_fields_of(&f, event);
+    if (f.amends)
+        return 0;
+    if (!f.has_trade || (f.texts & 1u << sluice_v1_Trade_trade_id_tag) == 0)
+        return give(g, event);
+    return give_trade(g, event);
+}
+
+static bool is_unchanged(const struct standing *s, const struct scan *scan,
+                         const struct scan_row *row)
+{
+    if ((row->flags & ROW_IS_PLAIN) == 0 || (row->flags & ROW_HAS_TRADE_ID) == 0)
+        return (row->flags & ROW_IS_PLAIN) != 0;
+    return is_in_window(s, row->time_ns) && !amendments_change_row(&s->changes, scan, row);
+}
+
+static int on_rows(void *arg, struct scan *scan, const struct scan_row *row, uint32_t n)
+{
+    struct giving *g = arg;
+    int e = 0;
+
+    for (uint32_t first = 0, i = 0; e == 0 && first < n; first = ++i) {
+        struct event_out event;
+
+        while (i < n && is_unchanged(g->standing, scan, &row[i]))
+            i++;
+        e = scan_give(scan, row + first, i - first, g->to);
+        if (e != 0 || i == n)
+            break;
+        scan->given = &row[i];
+        e = scan_event(scan, &row[i], &event)
+                ?: ((row[i].flags & ROW_IS_PLAIN) != 0 ? give_trade(g, &event)
+                                                       : on_event(g, &event));
+    }
+    return e;
+}
+
+int standing_read(struct standing *s, struct parts *p, const struct query *q,
+                  struct query_reader *to, struct query_result *ret)
+{
+    struct giving g = { s, p, q, to, ret, 0 };
+    struct query_reader stage = *to;
 
     if (!wants_trades(q))
-        return query_events(p, q, newest_first, limit, after, each, arg, ret);
-    unfiltered.match = NULL;
-    const int e = query_events(p, &unfiltered, newest_first, 0, after, on_event, &g, ret);
+        return query_read(p, q, to, ret);
+    stage.each = on_event;
+    stage.rows = on_rows;
+    stage.arg = &g;
+    const int e = query_read(p, q, &stage, ret);
 
-    ret->events = g.given;
+    ret->events = to->given;
     return g.error < 0 ? g.error : e;
 }
 

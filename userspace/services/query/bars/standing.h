@@ -23,14 +23,12 @@ struct standing {
 
 void standing_fini(struct standing *s);
 
-/* As query_events(). The query's match() sees a corrected trade with its new values. */
-int standing_events(struct standing *s, struct parts *p, const struct query *q, bool newest_first,
-                    uint64_t limit, struct query_place after,
-                    int (*each)(void *arg, const struct event_out *event), void *arg,
-                    struct query_result *ret);
+/* As query_read(). The query's match() sees a corrected trade with its new values. */
+int standing_read(struct standing *s, struct parts *p, const struct query *q,
+                  struct query_reader *to, struct query_result *ret);
 
 /* Takes the result of query_counts() for q, and leaves only the events that
- * standing_events() gives. If that ends late or full, no groups are left. */
+ * standing_read() gives. If that ends late or full, no groups are left. */
 int standing_counts(struct parts *p, const struct query *q, enum query_group group,
                     struct query_count **groups, size_t *n, struct query_result *result);
 

@@ -1,6 +1,6 @@
 /*
  * ticks.c - adds trades or quotes to their bars. It joins the one-minute bars of the indexes where
- * these answer the query, and reads single events everywhere else.
+ * these answer the query. Everywhere else it scans stripes (tick_rows.c), or reads single events.
  *
  * If the first pass finds rivals or neighbours, a second one leaves out their contested minutes.
  * The trades of those are then read in the order of time, and compared (twins.h).
@@ -14,12 +14,18 @@
 #include "proto/event.pb.h"
 #include "query/bars/patch.h"
 #include "query/bars/row_kinds.h"
+#include "query/bars/ticks.h"
 #include "query/bars/twins.h"
+#include "query/engine/stripes.h"
 
 #define CONDITIONAL (SALE_FIRST | SALE_SAME_VENUE | SALE_OFFICIAL_OPEN | SALE_OFFICIAL_CLOSE)
 /* A summary of a release before 0.9 lacks the traits. For so many events, a query reads local packs
  * instead, which takes about a second. */
 #define RECHECKED_EVENTS_MAX 2000000u
+/* Reading so many bytes of an index's bars takes about as long as scanning a trade. */
+#define BAR_BYTES_PER_TRADE 3u
+/* Scanning so many minutes takes about as long as reading one from the log, symbol by symbol. */
+#define SCANNED_MINUTES_MAX 100u
 
 struct adding {
     struct making *making;
@@ -38,23 +44,6 @@ struct adding {
 };
 
 /* --- single events ---------------------------------------------------------------------------- */
-
-/* Finds the bar of an event that counts at counts_ns. Returns 1, 0 if it has none, or an error. */
-static int find_bar(struct making *m, uint32_t symbol, const struct calendar *c, uint64_t ns,
-                    uint64_t counts_ns, struct bar **ret)
-{
-    bool is_before;
-    int e;
-
-    making_period(m, c, counts_ns);
-    if (!m->period.is_open || ns >= m->range.to_ns)
-        return 0;
-    is_before = ns < m->range.from_ns;
-    e = bar_set_get(&m->set, symbol, is_before ? 0 : m->period.time_ns, is_before, ret);
-    if (e == 0 && (*ret)->calendar == NULL)
-        (*ret)->calendar = c;
-    return e < 0 ? e : 1;
-}
 
 /* Decides those parts of a rule that depend on the options. */
 static unsigned rule_here(const struct making *m, unsigned rule, uint32_t venue)
@@ -80,8 +69,9 @@ static int add_trade(struct making *m, const struct detail *d, const struct trad
 
     if (e < 0 || (rule & nothing) == nothing)
         return e;
-    e = find_bar(m, d->symbol, c, ns,
-                 (rule & SALE_AUCTION) != 0 ? periods_auction_ns(&m->periods, c, ns) : ns, &b);
+    e = ticks_find_bar(m, d->symbol, c, ns,
+                       (rule & SALE_AUCTION) != 0 ? periods_auction_ns(&m->periods, c, ns) : ns,
+                       &b);
     if (e <= 0)
         return e;
     if ((e = making_currency(m, b, detail_currency(d, sluice_v1_Trade_currency_tag))) < 0)
@@ -149,6 +139,26 @@ static int compare_trade(struct adding *a, const struct detail *d, const struct 
                       m->period.is_open ? m->period.time_ns : m->period.from_ns);
 }
 
+int ticks_note(struct adding *a, const struct detail *d, uint64_t first_ns, uint64_t last_ns)
+{
+    const uint8_t venue = traits_venue(d->text[sluice_v1_Trade_venue_tag],
+                                       detail_bytes(d, sluice_v1_Trade_venue_tag));
+
+    a->has_sequences |= d->number[sluice_v1_Trade_sequence_tag] != 0;
+    return a->has_contested ? 0
+                            : feeds_note(a->making, d->symbol, d->source, venue, first_ns, last_ns);
+}
+
+bool ticks_is_ordinary(const struct adding *a, const struct detail *d, uint32_t venue)
+{
+    const struct making *m = a->making;
+    const unsigned rule = conditions_rule(&m->conditions, d->text[sluice_v1_Trade_conditions_tag],
+                                          detail_bytes(d, sluice_v1_Trade_conditions_tag));
+
+    return rule_here(m, rule, venue) == 0 && m->cover.n == 0 &&
+           !bar_cover_meets(&m->feeds.contested, d->symbol, 0, UINT64_MAX - 1);
+}
+
 /* t is NULL for a cancelled trade, whose twin must not count either. */
 static int take_trade(struct adding *a, const struct detail *d, const struct trade *t, uint64_t ns)
 {
@@ -161,16 +171,18 @@ static int take_trade(struct adding *a, const struct detail *d, const struct tra
         return MIN(e, 0);
     if (t != NULL && (t->rule & SALE_UNDECIDED) != 0 && (e = decide_conditions(m, d, ns)) < 0)
         return e;
-    if (!a->has_contested) {
-        const uint8_t venue = traits_venue(d->text[sluice_v1_Trade_venue_tag],
-                                           detail_bytes(d, sluice_v1_Trade_venue_tag));
-
-        if ((e = feeds_note(m, d->symbol, d->source, venue, ns, ns)) < 0)
-            return e;
-    }
+    if ((e = ticks_note(a, d, ns, ns)) < 0)
+        return e;
     if (a->twins != NULL && (e = compare_trade(a, d, t, ns)) <= 0)
         return e;
     return t != NULL ? add_trade(m, d, t, ns) : 0;
+}
+
+int ticks_take_trade(struct adding *a, const struct detail *d, uint64_t ns)
+{
+    struct trade t;
+
+    return making_trade(a->making, d, &t) ? take_trade(a, d, &t, ns) : 0;
 }
 
 static int on_trade(void *arg, const struct event_out *event, bool matches)
@@ -190,7 +202,6 @@ static int on_trade(void *arg, const struct event_out *event, bool matches)
         e = making_detail(m, event, sluice_v1_Event_trade_tag, &d);
     if (e <= 0 || !making_trade(m, &d, &t))
         return MIN(e, 0);
-    a->has_sequences |= d.number[sluice_v1_Trade_sequence_tag] != 0;
     return take_trade(a, &d,
                       change == NULL         ? &t
                       : change->is_cancelled ? NULL
@@ -198,33 +209,15 @@ static int on_trade(void *arg, const struct event_out *event, bool matches)
                       event->time_ns);
 }
 
-/* False if the quote lacks a side that the price needs. */
+/* False if it has none. */
 static bool quote_price(const struct detail *d, sluice_v1_QueryRequest_Price which, __int128 *ret)
 {
     const uint64_t *n = d->number;
-    const uint32_t scale = (uint32_t)n[sluice_v1_Quote_price_scale_tag];
-    const bool has_bid = n[sluice_v1_Quote_bid_price_tag] || n[sluice_v1_Quote_bid_size_tag];
-    const bool has_ask = n[sluice_v1_Quote_ask_price_tag] || n[sluice_v1_Quote_ask_size_tag];
-    __int128 bid, ask;
+    const struct tick_quote q = { n[sluice_v1_Quote_bid_price_tag], n[sluice_v1_Quote_bid_size_tag],
+                                  n[sluice_v1_Quote_ask_price_tag], n[sluice_v1_Quote_ask_size_tag],
+                                  (uint32_t)n[sluice_v1_Quote_price_scale_tag] };
 
-    if (scale > DECIMAL_SCALE_MAX)
-        return false;
-    bid = decimal_of(wire_unzigzag(n[sluice_v1_Quote_bid_price_tag]), scale);
-    ask = decimal_of(wire_unzigzag(n[sluice_v1_Quote_ask_price_tag]), scale);
-    switch (which) {
-    case sluice_v1_QueryRequest_Price_BID:
-        *ret = bid;
-        return has_bid;
-    case sluice_v1_QueryRequest_Price_ASK:
-        *ret = ask;
-        return has_ask;
-    case sluice_v1_QueryRequest_Price_MID: /* rounded half to even */
-        *ret = ((bid + ask) >> 1) + (((bid + ask) & 3) == 3);
-        return has_bid && has_ask;
-    default:
-        *ret = ask - bid;
-        return has_bid && has_ask;
-    }
+    return q.scale <= DECIMAL_SCALE_MAX && ticks_quote_price(&q, which, ret);
 }
 
 static int on_quote(void *arg, const struct event_out *event, bool matches)
@@ -240,12 +233,8 @@ static int on_quote(void *arg, const struct event_out *event, bool matches)
         return MIN(e, 0);
     p.source = d.source;
     p.sequence = d.number[sluice_v1_Quote_sequence_tag];
-    e = making_venue(m, &d,
-                     detail_bytes(&d, sluice_v1_Quote_bid_venue_tag) > 0
-                         ? sluice_v1_Quote_bid_venue_tag
-                         : sluice_v1_Quote_ask_venue_tag,
-                     &p.venue, &c);
-    e = e ?: find_bar(m, d.symbol, c, p.ns, p.ns, &b);
+    e = making_venue(m, &d, ticks_quote_venue(&d), &p.venue, &c);
+    e = e ?: ticks_find_bar(m, d.symbol, c, p.ns, p.ns, &b);
     if (e <= 0)
         return e;
     if ((e = making_currency(m, b, detail_currency(&d, sluice_v1_Quote_currency_tag))) < 0)
@@ -256,11 +245,22 @@ static int on_quote(void *arg, const struct event_out *event, bool matches)
     return bar_add_open_close(&m->set, b, p, p);
 }
 
+int ticks_take_event(void *adding, const struct event_out *event, bool matches)
+{
+    const struct making *m = ((const struct adding *)adding)->making;
+
+    return (m->query.type[0] == sluice_v1_EventType_QUOTE ? on_quote : on_trade)(adding, event,
+                                                                                 matches);
+}
+
 static int read_ticks(struct adding *a, uint32_t row, uint64_t from_ns, uint64_t to_ns)
 {
-    const bool of_quotes = a->making->query.type[0] == sluice_v1_EventType_QUOTE;
+    return making_read(a->making, a->part, row, from_ns, to_ns, ticks_take_event, a);
+}
 
-    return making_read(a->making, a->part, row, from_ns, to_ns, of_quotes ? on_quote : on_trade, a);
+static int add_stripes(void *arg, const struct part_list *stripes, uint64_t from_ns, uint64_t to_ns)
+{
+    return tick_rows_add(arg, ((struct adding *)arg)->making, stripes, from_ns, to_ns);
 }
 
 /* --- the bars of indexes ---------------------------------------------------------------------- */
@@ -304,7 +304,7 @@ static int add_minute(struct adding *a, uint32_t row, uint32_t symbol, const str
     if (bar_cover_meets(&m->feeds.contested, symbol, ns, ns) ||
         stored_covers(m, symbol, STORED_ANY_VENUE, ns))
         return 0;
-    e = find_bar(m, symbol, m->calendar, more->first_ns, more->first_ns, &b);
+    e = ticks_find_bar(m, symbol, m->calendar, more->first_ns, more->first_ns, &b);
     if (e <= 0)
         return e;
     if (!a->has_traits)
@@ -425,6 +425,25 @@ static int may_use_minutes(struct adding *a, const struct opened *o, uint64_t fr
     return e;
 }
 
+/* Is it quicker to scan the part's trades than to read its bars? Not for a few symbols, whose bars
+ * are all in one place. */
+static bool has_sparse_minutes(const struct adding *a, const struct opened *o)
+{
+    const struct query *q = &a->making->query;
+    const struct index *x = o->index;
+    const uint64_t bytes = x->totals != NULL ? 2 * x->totals_bytes
+                                             : x->header.section[SECTION_BARS].pages * INDEX_ROOM;
+    struct index_kind kind;
+    uint64_t trades = 0;
+
+    if ((q->symbols > 0 && !query_has_watch_list(q)) || q->events_read_max > 0 ||
+        o->part->segment.tier >= SEALED_COLD)
+        return false;
+    for (uint32_t i = 0; i < x->header.kinds; i++)
+        trades += opened_wants(o, i) && index_get_kind(x, i, &kind) == 0 ? kind.events : 0;
+    return trades < bytes / BAR_BYTES_PER_TRADE;
+}
+
 static int summary_suffices(void *arg, const struct opened *o, bool *ret)
 {
     struct adding *a = arg;
@@ -441,17 +460,36 @@ static int summary_suffices(void *arg, const struct opened *o, bool *ret)
     return may_use_minutes(a, o, a->making->query.from_ns, a->making->query.to_ns, ret);
 }
 
+/* Would the parts of minutes at the range's ends, which are read from the log, be much of it? */
+static bool is_within_minutes(const struct part *part, uint64_t from_ns, uint64_t to_ns)
+{
+    const bool is_cut = (from_ns > part->time_min && from_ns % INDEX_MINUTE_NS != 0) ||
+                        (to_ns <= part->time_max && to_ns % INDEX_MINUTE_NS != 0);
+
+    return is_cut && MIN(to_ns, part->time_max) - MAX(from_ns, part->time_min) <
+                         SCANNED_MINUTES_MAX * INDEX_MINUTE_NS;
+}
+
 static int add_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
 {
     struct adding *a = arg;
+    struct part_list stripes = { 0 };
+    int e;
 
     if (!opened_wants_any(o))
         return 0;
     a->part = o;
     a->from_ns = from_ns;
     a->to_ns = to_ns;
-    return may_use_minutes(a, o, from_ns, to_ns, &a->by_minutes)
-               ?: making_rows(a->making, o, add_row, a);
+    e = may_use_minutes(a, o, from_ns, to_ns, &a->by_minutes);
+    if (e == 0 &&
+        (!a->by_minutes || has_sparse_minutes(a, o) || is_within_minutes(o->part, from_ns, to_ns)))
+        e = stripes_list(&a->making->run, o->part, &stripes);
+    if (e == 0)
+        e = stripes.n > 0 ? add_stripes(a, &stripes, from_ns, to_ns)
+                          : making_rows(a->making, o, add_row, a);
+    parts_put(&stripes);
+    return e;
 }
 
 static int add_all(struct making *m, void *arg)
@@ -463,7 +501,8 @@ static int add_all(struct making *m, void *arg)
     m->result->events = 0;
     if (m->stales > 0)
         qsort(m->stale, m->stales, sizeof *m->stale, by_minute);
-    return run_aggregate(&m->run, &(struct aggregate){ add_part, summary_suffices, arg });
+    return run_aggregate(&m->run,
+                         &(struct aggregate){ add_part, summary_suffices, arg, add_stripes });
 }
 
 /* --- contested minutes ------------------------------------------------------------------------ */

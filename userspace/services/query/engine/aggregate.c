@@ -1,10 +1,10 @@
 /*
  * aggregate.c - leads counts and bars through the parts. The whole minutes of a packed segment come
- * from its summary, which is on the node. Only the rest comes from its frames.
+ * from its summary, which is on the node. Only the rest comes from its stripes or frames.
  */
 #include <errno.h>
 
-#include "query/engine/selection.h"
+#include "query/engine/stripes.h"
 
 static int add_part(struct run *r, const struct aggregate *a, struct part *part, uint64_t from_ns,
                     uint64_t to_ns)
@@ -39,14 +39,17 @@ static int add_list(struct run *r, const struct aggregate *a, const struct part_
 static int add_frames(struct run *r, const struct aggregate *a, struct part *part, uint64_t from_ns,
                       uint64_t to_ns)
 {
-    struct part_list frames;
+    struct part_list frames = { 0 };
     int e;
 
     if (from_ns >= to_ns || run_excludes(r, part))
         return 0;
-    e = frames_list(&r->frames, &part->segment, part->first, r->query->last, &frames);
-    if (e == 0)
-        e = add_list(r, a, &frames, from_ns, to_ns);
+    e = a->add_stripes != NULL ? stripes_list(r, part, &frames) : 0;
+    if (e == 0 && frames.n > 0)
+        e = a->add_stripes(a->arg, &frames, from_ns, to_ns);
+    else if (e == 0)
+        e = frames_list(&r->frames, &part->segment, part->first, r->query->last, &frames)
+                ?: add_list(r, a, &frames, from_ns, to_ns);
     parts_put(&frames);
     return e;
 }

@@ -7,7 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/event.pb.h"
+#include "query/engine/scans.h"
 #include "query/engine/visible.h"
+#include "query/index/format/fields.h"
 #include "query/index/format/names.h"
 
 struct groups {
@@ -74,6 +77,82 @@ static int take(struct counting *c, uint64_t minute, uint32_t kind, uint32_t row
     default:
         return add(c, 0, "", 0, n);
     }
+}
+
+/* --- stripes ---------------------------------------------------------------------------------- */
+
+/* Counts n rows that are in the group of this one. */
+static int count_rows(struct counting *c, struct scan *s, const struct scan_row *row, uint64_t n)
+{
+    const struct stripe_symbol *symbol = &s->stripe->symbol[row->symbol];
+    struct event_out event;
+    struct index_fields f;
+    int e;
+
+    if (c->group == GROUP_SYMBOL)
+        return add(c, 0, symbol->text, symbol->bytes, n);
+    if (c->group == GROUP_TYPE)
+        return add(c, s->stripe->chunk[row->chunk].type, "", 0, n);
+    if (c->group != GROUP_SOURCE)
+        return take(c, row->time_ns / INDEX_MINUTE_NS, 0, 0, n);
+    if ((e = scan_event(s, row, &event)) < 0)
+        return e;
+    index_fields_read(&f, event.event, event.event_bytes);
+    return add(c, 0, f.source, f.source_bytes, n);
+}
+
+static bool is_in_group_of(const struct counting *c, const struct scan *s, const struct scan_row *a,
+                           const struct scan_row *b)
+{
+    const struct stripe_vector *source =
+        scan_column(s, a->chunk, SCAN_EVENT, sluice_v1_Event_source_tag);
+
+    switch (c->group) {
+    case GROUP_SYMBOL:
+        return a->symbol == b->symbol;
+    case GROUP_MINUTE:
+        return a->time_ns / INDEX_MINUTE_NS == b->time_ns / INDEX_MINUTE_NS;
+    case GROUP_SOURCE:
+        return a->chunk == b->chunk && (a->flags & b->flags & ROW_IS_PLAIN) != 0 &&
+               stripe_value(source, a->row) == stripe_value(source, b->row);
+    default:
+        return a->chunk == b->chunk;
+    }
+}
+
+static int count_scan(void *counting, struct scan *s)
+{
+    struct counting *c = counting;
+    const struct scan_row *first = NULL;
+    struct event_out event;
+    uint64_t n = 0;
+
+    for (const struct scan_row *row = s->row; row < s->row + s->rows; row++) {
+        int e = (row->flags & ROW_MATCHES) != 0 ? 1 : scan_event_matches(s, row, &event);
+
+        if (e == 1 && n > 0 && !is_in_group_of(c, s, first, row)) {
+            e = count_rows(c, s, first, n) ?: 1;
+            n = 0;
+        }
+        if (e < 0)
+            return e;
+        first = n == 0 ? row : first;
+        n += (unsigned)e;
+    }
+    return n > 0 ? count_rows(c, s, first, n) : 0;
+}
+
+static int count_stripes(void *arg, const struct part_list *stripes, uint64_t from_ns,
+                         uint64_t to_ns)
+{
+    struct counting *c = arg;
+    const uint32_t fields =
+        c->group == GROUP_SOURCE ? EVENT_TOP_BIT(sluice_v1_Event_source_tag) : 0;
+
+    return scans_visit(
+        &c->run, stripes,
+        &(struct scan_wish){ c->run.query, from_ns, to_ns, fields, SCAN_BY_SYMBOL, 0 }, count_scan,
+        c);
 }
 
 /* --- a part ----------------------------------------------------------------------------------- */
@@ -180,10 +259,17 @@ static int count_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to
     struct counting *c = arg;
     const struct index_header *h = &o->index->header;
     bool local = c->group != GROUP_NONE && c->group != GROUP_MINUTE;
+    struct part_list stripes = { 0 };
     int e;
 
     if (!opened_wants_any(o))
         return 0;
+    e = c->run.query->match != NULL ? stripes_list(&c->run, o->part, &stripes) : 0;
+    if (e < 0 || stripes.n > 0) {
+        e = e ?: count_stripes(c, &stripes, from_ns, to_ns);
+        parts_put(&stripes);
+        return e;
+    }
     c->part = o;
     c->from_ns = from_ns;
     c->to_ns = to_ns;
@@ -337,7 +423,9 @@ int query_counts_together(struct parts *p, const struct query *q, size_t queries
         e = run_begin(&c->run, p, q, ret);
         for (size_t i = 0; e == 0 && i < queries; i++) {
             c->run.query = &q[i];
-            e = run_aggregate(&c->run, &(struct aggregate){ .add = count_visible, .arg = c });
+            e = run_aggregate(&c->run, &(struct aggregate){ .add = count_visible,
+                                                            .arg = c,
+                                                            .add_stripes = count_stripes });
         }
         *ret_groups = NULL;
         *ret_n = 0;

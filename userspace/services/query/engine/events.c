@@ -5,35 +5,61 @@
  * no more than it gives. A pack then gives way to its segments, and a segment to its frames. If too
  * many frames are open because their times overlap, the one whose next event is furthest away is
  * closed until then.
+ *
+ * A packed segment with stripes gives way to those. So does an indexed one, once the query has
+ * looked at so many events that scans pay. If too many stripes are open, each further one keeps only
+ * its next events, and is scanned again when those are given.
  */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
-#include "query/engine/selection.h"
+#include "base/job/budget.h"
+#include "query/engine/scans.h"
 
 #define ROW_NONE   UINT32_MAX
 #define ROW_LISTED (UINT32_MAX - 1) /* the symbol of a frame that has a list and no index */
 
-/* The events of a row of an index, or a whole part that is not opened yet. */
+/* A query takes its first events from indexes: more if it has a low limit, and fewer if it names a
+ * few symbols. An index also keeps the symbols that have at most one of so many events. */
+#define INDEXED_EVENTS       1000u
+#define INDEXED_EVENTS_SHORT 20000u
+#define INDEXED_EVENTS_NAMED 40u
+#define RARE_ONE_IN          4000u
+#define OPEN_SCANS_MAX       6u
+#define SHORT_SCANS_BYTES    (32u << 20) /* of all of them */
+#define SCAN_MAX_EXACT       1000000u    /* up to this limit, unmatched rows count one by one */
+#define NEAR_STREAMS         15u         /* of the heap; they include the first four */
+
+/* The events of a row of an index or of a stripe, or a whole part that is not opened yet. */
 struct stream {
     uint64_t time_ns, index; /* of its next event; for a whole part, no event comes before this */
     uint32_t slot, row;
     struct part *part;           /* it is one of its users */
-    struct selection *selection; /* NULL: closed */
+    struct selection *selection; /* without this and a scan, it is closed */
+    struct scan *scan;           /* then `row` is its next one, and `index` its first record */
 };
 
 struct merge {
     struct run run;
+    bool is_running;
+    struct parts *parts;
+    const struct query *query;
+    struct query_reader *to;
+    struct query_result *result;
+    struct scans *scans, own_scans;
     bool newest_first;
-    uint64_t from_ns, to_ns;
-    struct query_place after;
+    bool is_long; /* it prefers stripes to indexes */
+    uint64_t from_ns, to_ns, until_ns;
+    struct query_place after; /* the last event that it has dealt with */
     uint64_t after_ns;
     struct stream *heap;
     size_t n, room;
-    unsigned frames; /* streams that have one open */
+    unsigned frames;     /* streams that have one open */
+    unsigned open_scans; /* that are not short */
 };
 
 /* --- order ------------------------------------------------------------------------------------ */
@@ -85,10 +111,24 @@ static struct stream pop(struct merge *m)
     return s;
 }
 
+/* Leaves out the times before m->after. */
+static void narrow_to_after(struct merge *m)
+{
+    if (m->after.index != 0 && m->newest_first && m->after_ns < m->to_ns)
+        m->to_ns = m->after_ns + 1;
+    if (m->after.index != 0 && !m->newest_first && m->after_ns > m->from_ns)
+        m->from_ns = m->after_ns;
+}
+
 /* --- streams ---------------------------------------------------------------------------------- */
 
 static void close_stream(struct merge *m, struct stream *s)
 {
+    if (s->scan != NULL) {
+        m->open_scans -= !s->scan->is_short;
+        (s->row < s->scan->rows ? scans_keep : scans_put)(m->scans, s->scan);
+        s->scan = NULL;
+    }
     if (s->selection == NULL)
         return;
     m->frames -= s->part->form == PART_FRAME;
@@ -193,8 +233,8 @@ static int push_parts(struct merge *m, const struct part_list *list)
 
     for (size_t i = 0; e == 0 && i < list->n; i++) {
         struct part *part = list->at[m->newest_first ? list->n - 1 - i : i];
-        const struct stream oldest = { part->time_min, part->first, 0, ROW_NONE, part, NULL };
-        const struct stream newest = { part->time_max, part->next, 0, ROW_NONE, part, NULL };
+        const struct stream oldest = { part->time_min, part->first, 0, ROW_NONE, .part = part };
+        const struct stream newest = { part->time_max, part->next, 0, ROW_NONE, .part = part };
 
         if (run_wants(&m->run, part) && part_overlaps(part, m->from_ns, m->to_ns))
             e = push(m, m->newest_first ? &newest : &oldest);
@@ -202,18 +242,241 @@ static int push_parts(struct merge *m, const struct part_list *list)
     return e;
 }
 
-static int push_frames(struct merge *m, struct part *part)
-{
-    struct part_list frames = { 0 };
-    int e = run_leaves_out(&m->run, part) || run_excludes(&m->run, part)
-                ? 0
-                : frames_list(&m->run.frames, &part->segment, part->first, part->next, &frames);
+static bool names_few(const struct query *q) { return q->symbols > 0 && !query_has_watch_list(q); }
 
-    if (e == 0)
-        e = push_parts(m, &frames);
-    parts_put(&frames);
+struct tally {
+    const struct index *index;
+    uint64_t events;
+};
+
+static int add_up_row(void *tally, uint32_t row)
+{
+    struct tally *t = tally;
+    struct index_symbol symbol;
+    const int e = index_get_symbol(t->index, row, &symbol);
+
+    t->events += e == 0 ? symbol.events : 0;
     return e;
 }
+
+/* Has the part's index so few events of the named symbols that scans do not pay? An error is met
+ * again later. */
+static bool are_rare(struct merge *m, struct part *part)
+{
+    struct opened o;
+    const int e = opened_init(&o, &m->run, part);
+    struct tally t = { o.index, 0 };
+    const bool ret = e < 0 || !opened_wants_any(&o) ||
+                     query_rows(m->query, o.index, add_up_row, &t) < 0 ||
+                     t.events <= part->events / RARE_ONE_IN;
+
+    opened_fini(&o);
+    return ret;
+}
+
+/* Lets a part give way to its segments, stripes or frames, or else opens its index. */
+static int divide_part(struct merge *m, const struct stream *whole)
+{
+    struct part *part = whole->part;
+    const bool is_packed = part_has_frames(part);
+    struct part_list smaller = { 0 };
+    int e = 0;
+
+    if (is_packed ||
+        (m->is_long && part_has_file(part) && !(names_few(m->query) && are_rare(m, part)))) {
+        if (run_leaves_out(&m->run, part) || run_excludes(&m->run, part))
+            return 0;
+        e = stripes_list(&m->run, part, &smaller);
+    }
+    if (e == 0 && smaller.n == 0)
+        e = is_packed
+                ? frames_list(&m->run.frames, &part->segment, part->first, part->next, &smaller)
+                : open_part(m, whole);
+    e = e ?: push_parts(m, &smaller);
+    parts_put(&smaller);
+    return e;
+}
+
+/* --- stripes ---------------------------------------------------------------------------------- */
+
+static struct scan_wish wish_of(const struct merge *m)
+{
+    const uint64_t looked_max = m->run.query->events_read_max;
+
+    return (struct scan_wish){ m->run.query,
+                               m->from_ns,
+                               m->to_ns,
+                               m->to->fields,
+                               m->newest_first ? SCAN_NEWEST_FIRST : SCAN_OLDEST_FIRST,
+                               looked_max > 0 && looked_max <= SCAN_MAX_EXACT ? ROW_IS_PLAIN
+                               : m->to->rows != NULL                          ? ROW_HAS_TRADE_ID
+                                                                              : 0 };
+}
+
+/* Begins the scans of the stripes whose turn comes next. */
+static void prepare_scans(struct merge *m, const struct scan_wish *w)
+{
+    for (const struct stream *before = NULL, *next; m->is_long; before = next) {
+        next = NULL;
+        for (const struct stream *s = m->heap; s < m->heap + MIN(m->n, NEAR_STREAMS); s++)
+            if (s->part->form == PART_STRIPE && s->scan == NULL &&
+                (before == NULL || is_before(m, before, s)) &&
+                (next == NULL || is_before(m, s, next)))
+                next = s;
+        if (next == NULL || !scans_prepare(m->scans, &m->run, next->part, w))
+            return;
+    }
+}
+
+/* Has the merge passed this row? A scan of an earlier slice may have such rows. */
+static bool is_passed(const struct merge *m, const struct scan *scan, const struct scan_row *row)
+{
+    const struct query_place at = scan_place(scan, row);
+    const struct stream s = { row->time_ns, at.index, .slot = at.slot };
+    const struct stream after = { m->after_ns, m->after.index, .slot = m->after.slot };
+
+    return (!m->newest_first && row->time_ns < m->from_ns) ||
+           (after.index != 0 && !is_before(m, &after, &s));
+}
+
+static uint32_t first_row(const struct merge *m, const struct scan *scan)
+{
+    uint32_t low = 0, high = scan->rows;
+
+    while (low < high) {
+        const uint32_t middle = low + (high - low) / 2;
+
+        if (is_passed(m, scan, &scan->row[middle]))
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* One stripe's share of the memory, among all whose times overlap with its own. */
+static size_t short_scan_bytes(const struct merge *m, const struct part *stripe)
+{
+    uint64_t events = stripe->events;
+
+    for (const struct stream *s = m->heap; s < m->heap + m->n; s++)
+        if (s->part->time_min <= stripe->time_max && s->part->time_max >= stripe->time_min)
+            events += s->part->events;
+    return MIN(SHORT_SCANS_BYTES / (budget_is_tight() ? 8 : 1) * stripe->events / events,
+               STRIPE_PAYLOAD_MAX);
+}
+
+static int open_stripe(struct merge *m, struct part *stripe)
+{
+    struct stream s = { .index = stripe->first, .part = stripe };
+    struct scan_wish w;
+    int e;
+
+    narrow_to_after(m);
+    if (!part_overlaps(stripe, m->from_ns, m->to_ns))
+        return 0;
+    w = wish_of(m);
+    prepare_scans(m, &w);
+    if ((e = scans_take(m->scans, &m->run, stripe, &w, &s.scan)) < 0)
+        return e;
+    s.row = first_row(m, s.scan);
+    if (s.row == s.scan->rows && s.scan->is_cut) { /* an earlier slice has used it up */
+        scans_put(m->scans, s.scan);
+        return open_stripe(m, stripe);
+    }
+    e = run_count_many(&m->run, s.scan->unmatched);
+    s.scan->unmatched = 0;
+    if (e == 0 && s.row < s.scan->rows && !s.scan->is_short &&
+        m->open_scans >= (budget_is_tight() ? 2 : OPEN_SCANS_MAX)) {
+        e = scan_shorten(s.scan, s.row, short_scan_bytes(m, stripe));
+        s.row = 0;
+    }
+    if (e == 0 && s.row < s.scan->rows) {
+        s.time_ns = s.scan->row[s.row].time_ns;
+        if ((e = push(m, &s)) == 0) {
+            m->open_scans += !s.scan->is_short;
+            return 0;
+        }
+    }
+    scans_put(m->scans, s.scan);
+    return e;
+}
+
+/* The number of the first stream's next rows that come before those of all others. */
+static uint32_t count_leading(const struct merge *m)
+{
+    const struct stream *second = m->n > 2 && is_before(m, &m->heap[2], &m->heap[1]) ? &m->heap[2]
+                                  : m->n > 1                                         ? &m->heap[1]
+                                                                                     : NULL;
+    const struct query *q = m->run.query;
+    struct stream s = m->heap[0];
+    const struct scan_row *row = s.scan->row + s.row;
+    uint32_t n = MIN(s.scan->rows - s.row, EVENT_VECTOR_ROWS), leading = 1;
+
+    if (q->events_read_max > m->run.result->events_read)
+        n = (uint32_t)MIN(n, q->events_read_max - m->run.result->events_read);
+    s.time_ns = row[n - 1].time_ns;
+    if (s.time_ns < m->until_ns && (second == NULL || is_before(m, &s, second)))
+        return n;
+    for (; leading < n; leading++) {
+        s.time_ns = row[leading].time_ns;
+        if (s.time_ns >= m->until_ns || (second != NULL && !is_before(m, &s, second)))
+            break;
+    }
+    return leading;
+}
+
+/* Gives only the rows of the last timestamp before each moment at which one symbol's last event is
+ * needed. */
+static int give_needed(struct merge *m, struct scan *scan, const struct scan_row *row, uint32_t n)
+{
+    const struct query *q = m->run.query;
+    int e = 0;
+
+    for (uint32_t first = 0, end; e == 0 && first < n; first = end) {
+        const uint64_t until_ns = q->needed_at(q->needed_arg, row[first].time_ns);
+
+        for (end = first + 1; end < n && row[end].time_ns <= until_ns; end++)
+            first = row[end].time_ns > row[first].time_ns ? end : first;
+        e = scan_give(scan, row + first, end - first, m->to);
+    }
+    return e;
+}
+
+static int give_rows(struct merge *m)
+{
+    const struct query *q = m->run.query;
+    struct stream *s = m->heap;
+    struct scan *scan = s->scan;
+    const struct scan_row *row = scan->row + s->row;
+    const uint32_t n = count_leading(m);
+    int e = run_count_many(&m->run, n);
+
+    if (e != 0)
+        return e;
+    scan->given = row;
+    e = m->to->rows != NULL                       ? m->to->rows(m->to->arg, scan, row, n)
+        : q->needed_at != NULL && q->symbols == 1 ? give_needed(m, scan, row, n)
+                                                  : scan_give(scan, row, n, m->to);
+    row = e == 0 ? row + n - 1 : scan->given;
+    m->after = scan_place(scan, row);
+    m->after_ns = row->time_ns;
+    if (e != 0)
+        return e;
+    if ((s->row += n) < scan->rows) {
+        s->time_ns = scan->row[s->row].time_ns;
+        sift_down(m);
+    } else if (scan->is_cut) {
+        s->time_ns = m->after_ns;
+        close_stream(m, s);
+        sift_down(m);
+    } else {
+        end_stream(m, pop(m));
+    }
+    return 0;
+}
+
+/* --- the merge -------------------------------------------------------------------------------- */
 
 static int take_time(void *arg, const struct event_out *event)
 {
@@ -224,41 +487,46 @@ static int take_time(void *arg, const struct event_out *event)
 /* Begins after the event that the query continues after. */
 static int find_after(struct merge *m)
 {
-    int e = m->after.index != 0 ? run_event_at(&m->run, m->after, take_time, &m->after_ns) : 0;
+    const struct query_place *last = &m->scans->last;
 
-    if (e < 0 || m->after.index == 0)
-        return e;
-    if (m->newest_first && m->after_ns < m->to_ns)
-        m->to_ns = m->after_ns + 1;
-    if (!m->newest_first && m->after_ns > m->from_ns)
-        m->from_ns = m->after_ns;
-    return 0;
+    if (m->after.index == 0)
+        return 0;
+    m->after_ns = m->scans->last_ns;
+    return last->index == m->after.index && last->slot == m->after.slot
+               ? 0
+               : run_event_at(&m->run, m->after, take_time, &m->after_ns);
 }
 
-/* Makes the next event the first one in the heap. Returns 0, also at the end, or 1 or 2 if the
+static bool is_due(const struct merge *m)
+{
+    return m->n > 0 && (m->heap[0].time_ns < m->until_ns || m->until_ns == UINT64_MAX);
+}
+
+/* Makes the next event the first one in the heap. Returns 0, also if none is due, or 1 or 2 if the
  * query is over. */
 static int open_parts(struct merge *m)
 {
     int e = 0;
 
-    while (e == 0 && m->n > 0 && m->heap[0].selection == NULL) {
+    while (e == 0 && is_due(m) && m->heap[0].selection == NULL && m->heap[0].scan == NULL) {
         const struct stream s = pop(m);
 
-        /* A frame that was closed may have a list now, or none any more. */
-        if (s.row != ROW_NONE && m->run.query->symbols != 1)
-            e = open_row(m, &s, NULL, s.row);
+        if (s.part->form == PART_STRIPE)
+            e = open_stripe(m, s.part);
+        else if (s.row != ROW_NONE && m->run.query->symbols != 1)
+            e = open_row(m, &s, NULL, s.row); /* one symbol's frame may have got or lost a list */
         else
-            e = part_has_frames(s.part) ? push_frames(m, s.part) : open_part(m, &s);
+            e = divide_part(m, &s);
         end_stream(m, s);
     }
     return e;
 }
 
-static void merge_fini(struct merge *m)
+static void end_streams(struct merge *m)
 {
-    for (size_t i = 0; i < m->n; i++)
-        end_stream(m, m->heap[i]);
-    free(m->heap);
+    while (m->n > 0)
+        end_stream(m, m->heap[--m->n]);
+    assert(m->frames == 0 && m->open_scans == 0);
 }
 
 static bool is_replaced(struct merge *m, const struct stream *s)
@@ -269,12 +537,67 @@ static bool is_replaced(struct merge *m, const struct stream *s)
            selection_skip(s->selection, &m->run, q->needed_at(q->needed_arg, s->time_ns));
 }
 
-static int run_merge(struct merge *m, uint64_t limit,
-                     int (*each)(void *arg, const struct event_out *event), void *arg)
+static int give_event(struct merge *m)
 {
+    const struct query *q = m->run.query;
+    struct stream *s = m->heap;
     struct event_out event;
-    int e = find_after(m);
+    int e;
 
+    if (!is_replaced(m, s)) {
+        if ((e = selection_fetch(s->selection, &m->run, &event)) < 0)
+            return e;
+        m->after = (struct query_place){ .index = s->index, .slot = s->slot };
+        m->after_ns = s->time_ns;
+        if (m->to->rows != NULL)
+            e = m->to->each(m->to->arg, &event);
+        else if (q->match == NULL || (e = q->match(q->match_arg, &event)) == 1)
+            e = query_give(m->to, &event);
+        if (e != 0)
+            return e;
+    }
+    e = next_event(m, s);
+    if (e == 0)
+        end_stream(m, pop(m));
+    if (e == 1)
+        sift_down(m);
+    return e == 1 ? 0 : e;
+}
+
+static bool becomes_long(const struct merge *m)
+{
+    const bool is_short = m->to->limit > 0 && m->to->limit < INDEXED_EVENTS_SHORT;
+    const uint64_t indexed = names_few(m->query) ? INDEXED_EVENTS_NAMED
+                             : is_short          ? INDEXED_EVENTS_SHORT
+                                                 : INDEXED_EVENTS;
+
+    return !m->is_long && m->scans->looked + m->result->events_read > indexed;
+}
+
+/* Fills the heap anew with whole parts. */
+static int begin_streams(struct merge *m)
+{
+    m->is_long |= becomes_long(m);
+    end_streams(m);
+    narrow_to_after(m);
+    return push_parts(m, &m->run.list);
+}
+
+static bool has_open_index_file(const struct merge *m)
+{
+    for (const struct stream *s = m->heap; s < m->heap + m->n; s++)
+        if (s->selection != NULL && part_has_file(s->part))
+            return true;
+    return false;
+}
+
+static int begin_run(struct merge *m)
+{
+    int e = run_begin(&m->run, m->parts, m->query, m->result);
+
+    m->is_running = true;
+    run_take_lists(&m->run);
+    e = e ?: find_after(m) ?: begin_streams(m);
     /* A later page still tells of a hole that an earlier one has passed. */
     for (size_t i = 0; e == 0 && m->after.index != 0 && i < m->run.list.n; i++) {
         struct part *part = m->run.list.at[i];
@@ -282,114 +605,95 @@ static int run_merge(struct merge *m, uint64_t limit,
         if (run_wants(&m->run, part) && !part_overlaps(part, m->from_ns, m->to_ns))
             (void)run_leaves_out(&m->run, part);
     }
-    if (e == 0)
-        e = push_parts(m, &m->run.list);
-    while (e == 0 && (limit == 0 || m->run.result->events < limit)) {
-        struct stream *s;
+    return e;
+}
 
-        e = open_parts(m);
-        if (e != 0 || m->n == 0)
-            break;
-        s = m->heap;
-        e = is_replaced(m, s) ? 0 : selection_read(s->selection, &m->run, &event);
-        if (e == 1) {
-            m->after = (struct query_place){ .index = s->index, .slot = s->slot };
-            m->after_ns = s->time_ns;
-            m->run.result->events++;
-            e = each(arg, &event);
-        }
-        if (e != 0)
-            break;
-        e = next_event(m, s);
-        if (e == 0)
-            end_stream(m, pop(m));
-        if (e == 1)
-            sift_down(m);
-        e = e == 1 ? 0 : e;
+/* Returns whether another run is worth a try, which goes on after m->after. */
+static bool end_run(struct merge *m, int *e)
+{
+    end_streams(m);
+    scans_rest(m->scans, &m->run, *e == 0 && m->scans != &m->own_scans);
+    run_end(&m->run);
+    m->is_running = false;
+    m->scans->last = *e == 0 ? m->after : (struct query_place){ 0 };
+    m->scans->last_ns = m->after_ns;
+    return run_again(&m->run, e);
+}
+
+int merge_open(struct merge **ret, struct parts *p, const struct query *q, struct query_reader *to,
+               struct query_result *result)
+{
+    struct merge *m = malloc(sizeof *m);
+
+    assert(q->from_ns < q->to_ns);
+    *result = (struct query_result){ 0 };
+    if (to->scans != NULL && *to->scans == NULL)
+        *to->scans = calloc(1, sizeof **to->scans);
+    if (m == NULL || (to->scans != NULL && *to->scans == NULL)) {
+        free(m);
+        return -ENOMEM;
     }
-    return run_result(&m->run, e);
+    *m = (struct merge){ .parts = p,
+                         .query = q,
+                         .to = to,
+                         .result = result,
+                         .scans = to->scans != NULL ? *to->scans : &m->own_scans,
+                         .newest_first = to->newest_first,
+                         .from_ns = q->from_ns,
+                         .to_ns = q->to_ns,
+                         .after = to->after };
+    *ret = m;
+    return 0;
+}
+
+int merge_until(struct merge *m, uint64_t until_ns)
+{
+    int e;
+
+    assert(until_ns == UINT64_MAX || !m->newest_first);
+    m->until_ns = until_ns;
+    do {
+        e = m->is_running ? 0 : begin_run(m);
+        while (e == 0 && (e = open_parts(m)) == 0 && is_due(m)) {
+            e = m->heap->scan != NULL ? give_rows(m) : give_event(m);
+            if (e == 0 && becomes_long(m)) {
+                m->is_long = true;
+                e = has_open_index_file(m) ? begin_streams(m) : 0;
+            }
+        }
+        e = run_result(&m->run, e);
+    } while (e < 0 && end_run(m, &e));
+    m->result->events = m->to->given;
+    return e;
+}
+
+void merge_close(struct merge *m)
+{
+    if (m == NULL)
+        return;
+    if (m->is_running)
+        (void)end_run(m, &(int){ 0 });
+    m->scans->looked += m->result->events_read;
+    scans_fini(&m->own_scans);
+    free(m->heap);
+    free(m);
+}
+
+int query_read(struct parts *p, const struct query *q, struct query_reader *to,
+               struct query_result *ret)
+{
+    struct merge *m = NULL;
+    const int e = merge_open(&m, p, q, to, ret) ?: merge_until(m, UINT64_MAX);
+
+    merge_close(m);
+    return e;
 }
 
 int query_events(struct parts *p, const struct query *q, bool newest_first, uint64_t limit,
                  struct query_place after, int (*each)(void *arg, const struct event_out *event),
                  void *arg, struct query_result *ret)
 {
-    int e;
-
-    assert(q->from_ns < q->to_ns);
-    *ret = (struct query_result){ 0 };
-    for (;;) {
-        struct merge m = {
-            .newest_first = newest_first, .from_ns = q->from_ns, .to_ns = q->to_ns, .after = after
-        };
-
-        e = run_begin(&m.run, p, q, ret);
-        run_take_lists(&m.run);
-        if (e == 0)
-            e = run_merge(&m, limit, each, arg);
-        merge_fini(&m);
-        run_end(&m.run);
-        after = m.after; /* events that were given are not given again */
-        if (!run_again(&m.run, &e))
-            return e;
-    }
-}
-
-int query_find_event(struct parts *p, const struct query *q, struct query_place place,
-                     int (*each)(void *arg, const struct event_out *event), void *arg)
-{
-    struct query_result result = { 0 };
-    struct run run;
-    int e;
-
-    do {
-        e = run_begin(&run, p, q, &result);
-        if (e == 0)
-            e = run_event_at(&run, place, each, arg);
-        run_end(&run);
-    } while (run_again(&run, &e));
-    return e;
-}
-
-static int epoch_at(struct run *r, uint64_t index, uint64_t *ret)
-{
-    size_t n = r->list.n;
-    struct index_record row;
-    struct part *part;
-    struct opened o;
-    int e;
-
-    while (n > 0 && (r->list.at[n - 1]->first > index ||
-                     r->list.at[n - 1]->first == r->list.at[n - 1]->next))
-        n--;
-    if (n == 0)
-        return -ENOENT;
-    if (index >= r->list.at[n - 1]->next)
-        index = r->list.at[n - 1]->next - 1;
-    e = run_part_at(r, index, &part);
-    if (e < 0)
-        return e;
-    e = opened_init(&o, r, part);
-    if (e == 0)
-        e = opened_error(&o, r, index_get_record(o.index, (uint32_t)(index - part->first), &row));
-    if (e == 0)
-        *ret = row.term >> CLUSTER_EPOCH_SHIFT;
-    opened_fini(&o);
-    parts_put_one(part);
-    return e;
-}
-
-int query_epoch_at(struct parts *p, const struct query *q, uint64_t index, uint64_t *ret)
-{
-    struct query_result result = { 0 };
-    struct run run;
-    int e;
-
-    do {
-        e = run_begin(&run, p, q, &result);
-        if (e == 0)
-            e = epoch_at(&run, index, ret);
-        run_end(&run);
-    } while (run_again(&run, &e));
-    return e;
+    return query_read(
+        p, q, &(struct query_reader){ newest_first, limit, after, each, arg, .fields = UINT32_MAX },
+        ret);
 }

@@ -114,7 +114,7 @@ struct part *frames_segment(int dir, const struct sealed_segment *s)
     return part;
 }
 
-static int open_pack(struct sealed_pack *ret, struct frame_reader *r,
+int frames_open_pack(struct sealed_pack *ret, struct frame_reader *r,
                      const struct sealed_segment *s)
 {
     int e = sealed_pack_open(r->dir, s, true, ret);
@@ -164,7 +164,7 @@ int frames_list(struct frame_reader *r, const struct sealed_segment *s, uint64_t
 {
     struct sealed_segment now = *s;
     struct sealed_pack p;
-    int e = open_pack(&p, r, s);
+    int e = frames_open_pack(&p, r, s);
 
     *ret = (struct part_list){ 0 };
     if (e < 0)
@@ -444,7 +444,7 @@ static int frame_make(struct unpacked **ret, struct frame_reader *r, const struc
 {
     struct unpacked *scores = NULL;
     struct sealed_pack p;
-    int e = open_pack(&p, r, &part->segment);
+    int e = frames_open_pack(&p, r, &part->segment);
 
     if (e < 0)
         return e;

@@ -42,7 +42,11 @@ struct frame_reader {
 /* Frees its memory. It can still be used, and goes on with its row of frames. */
 void frame_reader_fini(struct frame_reader *r);
 
-/* In these two, s is a segment that is not plain, or stands for several of one pack. */
+/* In these three, s is a segment that is not plain, or stands for several of one pack. */
+
+/* As sealed_pack_open(), but with the errors of this header. */
+int frames_open_pack(struct sealed_pack *ret, struct frame_reader *r,
+                     const struct sealed_segment *s);
 
 /* Its part, which is unknown if the pack cannot be opened. NULL: no memory. */
 struct part *frames_segment(int dir, const struct sealed_segment *s);

@@ -1,9 +1,8 @@
 /*
  * query.h - finds events, and counts them.
  *
- * Events come in the order of their times, and where these are equal in the order of the log. The
- * indexes say where they are. Only events that are given out, or that a pattern has to look at, are
- * read. In the order of the log, whole records are read.
+ * Events come in the order of their times, and where these are equal in the order of the log. An
+ * index finds a few events quickly, and scans of stripes (scan.h) read many. In the order of the log, whole records are read.
  *
  * Thread:  any, several queries at a time over one struct parts.
  * Memory:  120 KiB for each segment that is read at the same time, which are those whose times
@@ -16,6 +15,7 @@
 #ifndef SLUICE_STORE_QUERY_QUERY_H
 #define SLUICE_STORE_QUERY_QUERY_H
 
+#include "base/protobuf/event_vectors.h"
 #include "net/watch_list.h"
 #include "store/event_out.h"
 #include "query/follow/position.h"
@@ -135,7 +135,51 @@ int query_events(struct parts *p, const struct query *q, bool newest_first, uint
                  struct query_place after, int (*each)(void *arg, const struct event_out *event),
                  void *arg, struct query_result *ret);
 
-/* The same in the order of the log. */
+struct scan;
+struct scan_row;
+struct scans;
+
+/* The receiver of query_read(). Its first members are the arguments of query_events(). */
+struct query_reader {
+    bool newest_first;
+    uint64_t limit;
+    struct query_place after;
+    int (*each)(void *arg, const struct event_out *event);
+    void *arg;
+    uint32_t fields; /* its events may lack the others (event_vectors.h) */
+    /* May get events of a query for one type in place of each(), and returns the same. Or NULL. */
+    int (*vectors)(void *arg, const struct event_vectors *events, struct query_place last);
+    /* Makes the reader a stage in front of another one. It gets the rows of stripes (scan.h), and
+     * each() gets the other events. It also gets what does not match, unless that can be no
+     * corrected trade, and it keeps to the limit by itself. */
+    int (*rows)(void *arg, struct scan *s, const struct scan_row *row, uint32_t n);
+    /* Lets one slice of an answer continue the work of the one before. It may be NULL. *scans begins
+     * as NULL, and needs a scans_close(). */
+    struct scans **scans;
+    uint64_t given;
+};
+
+void scans_close(struct scans *c); /* safe on NULL */
+
+static inline int query_give(struct query_reader *to, const struct event_out *event)
+{
+    to->given++;
+    return to->each(to->arg, event) ?: to->given == to->limit;
+}
+
+int query_read(struct parts *p, const struct query *q, struct query_reader *to,
+               struct query_result *ret);
+
+/* The same in steps, for a caller that reads two queries side by side. A merge borrows all arguments. */
+struct merge;
+int merge_open(struct merge **ret, struct parts *p, const struct query *q, struct query_reader *to,
+               struct query_result *result);
+/* Gives the next events before that time; UINT64_MAX: all. No call may follow once the query has
+ * ended, by an error, by its result or by its reader. */
+int merge_until(struct merge *m, uint64_t until_ns);
+void merge_close(struct merge *m); /* safe on NULL */
+
+/* As query_events(), in the order of the log. */
 int query_log_order(struct parts *p, const struct query *q, uint64_t limit,
                     struct query_place after, int (*each)(void *arg, const struct event_out *event),
                     void *arg, struct query_result *ret);

@@ -35,6 +35,7 @@ int run_begin(struct run *r, struct parts *p, const struct query *q, struct quer
     r->query = q;
     r->result = result;
     r->rotten = NULL;
+    r->scans = NULL;
     r->list = (struct part_list){ 0 };
     r->frames = q->frames != NULL ? *q->frames : (struct frame_reader){ 0 };
     r->frames.dir = parts_dir(p);
@@ -63,6 +64,7 @@ void run_take_lists(struct run *r)
 void run_end(struct run *r)
 {
     fetch_buffer_fini(&r->buffer);
+    scans_close(r->scans);
     if (r->query->frames != NULL)
         *r->query->frames = r->frames;
     else
@@ -111,7 +113,7 @@ int run_result(const struct run *r, int e)
 /* The node's own searches have no reservation and go on, since receipts may depend on them. */
 static int check_memory(void) { return budget_entered() != NULL ? budget_check(0) : 0; }
 
-static int look_at_clock(struct run *r)
+int run_look_at_clock(struct run *r)
 {
     job_pause_point(); /* for the job `latest` */
     if (r->query->stop != NULL && *r->query->stop)
@@ -121,25 +123,30 @@ static int look_at_clock(struct run *r)
     return r->result->late ? -ETIME : check_memory();
 }
 
-int run_count(struct run *r)
+static int look_around(struct run *r, uint64_t events)
 {
-    struct query_result *result = r->result;
+    job_beat();
+    if (r->query->progress != NULL)
+        r->query->progress->events += events;
+    const int e = run_look_at_clock(r);
 
-    if (r->query->events_read_max > 0 && result->events_read >= r->query->events_read_max) {
+    return e == -ETIME ? 0 : e;
+}
+
+int run_count_many(struct run *r, uint32_t events)
+{
+    const uint64_t before = r->result->events_read, now = before + events;
+    struct query_result *result = r->result;
+    int e = 0;
+
+    if (r->query->events_read_max > 0 && now > r->query->events_read_max) {
         result->full = true;
         return 1;
     }
-    result->events_read++;
-    if (result->events_read % LOOK_EVERY == 0) {
-        job_beat();
-        if (r->query->progress != NULL)
-            r->query->progress->events += LOOK_EVERY;
-        const int e = look_at_clock(r);
-
-        if (e < 0 && e != -ETIME)
-            return e;
-    }
-    return result->full || result->late;
+    result->events_read = now;
+    if (now / LOOK_EVERY > before / LOOK_EVERY)
+        e = look_around(r, (now / LOOK_EVERY - before / LOOK_EVERY) * LOOK_EVERY);
+    return e ?: result->full || result->late;
 }
 
 bool run_wants(const struct run *r, const struct part *part)
@@ -407,7 +414,7 @@ static void allow_list(struct run *r, struct part *part)
 
 int opened_init(struct opened *o, struct run *r, struct part *part)
 {
-    int e = part->form != PART_INDEXED ? look_at_clock(r) : check_memory();
+    int e = part->form != PART_INDEXED ? run_look_at_clock(r) : check_memory();
 
     *o = (struct opened){ .part = part };
     allow_list(r, part);
@@ -445,8 +452,8 @@ bool run_excludes(struct run *r, struct part *part)
     bool symbol = q->symbols == 0, kind = true;
     struct opened o = { .part = part };
 
-    if (symbol && q->types == 0 && q->sources == 0 && has_expired(&o, q->expiry) == 0 &&
-        !meets_withdrawn(part, q))
+    if (symbol && q->types == 0 && q->sources == 0 && part_has_frames(part) &&
+        has_expired(&o, q->expiry) == 0 && !meets_withdrawn(part, q))
         return false;
     if (opened_init(&o, r, part) < 0)
         symbol = true;
@@ -762,7 +769,7 @@ static uint32_t count_near(const struct index_cursor *c, uint32_t record)
     return n;
 }
 
-int selection_read(struct selection *s, struct run *r, struct event_out *ret)
+int selection_fetch(struct selection *s, struct run *r, struct event_out *ret)
 {
     bool next = !s->fetch.known || s->fetch.number != s->at.record;
     int e = 0;
@@ -775,8 +782,13 @@ int selection_read(struct selection *s, struct run *r, struct event_out *ret)
         e = fetch_event(&s->fetch, parts_dir(r->parts), s->at.record, s->at.slot,
                         next ? count_near(&s->cursor, s->at.record) : 0, ret);
 
-    if (e < 0 && s->fetch.index_is_bad)
-        return opened_error(s->in, r, e);
+    return e < 0 && s->fetch.index_is_bad ? opened_error(s->in, r, e) : e;
+}
+
+int selection_read(struct selection *s, struct run *r, struct event_out *ret)
+{
+    const int e = selection_fetch(s, r, ret);
+
     if (e < 0)
         return e;
     return r->query->match != NULL ? r->query->match(r->query->match_arg, ret) : 1;

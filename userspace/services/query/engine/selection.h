@@ -17,6 +17,7 @@ struct run {
     struct part_list list;
     struct fetch_buffer buffer;
     struct frame_reader frames;
+    struct scans *scans; /* the memory of scans_visit(), or NULL */
     struct query_result *result;
     bool takes_lists; /* of frames, in place of indexes: see run_take_lists() */
     bool aggregates;  /* run_aggregate() is at work, which keeps to the query's symbols and times */
@@ -36,8 +37,12 @@ bool run_again(struct run *r, int *e);
 /* The return value of a query. Ending late or full is no error, because its result says so. */
 int run_result(const struct run *r, int e);
 
-/* Counts an event that was looked at. Returns 0, 1 when the query has to end, or -ECANCELED. */
-int run_count(struct run *r);
+/* Counts events that were looked at, unless they are more than the query allows. Returns 0, 1 when
+ * the query has to end, or -ECANCELED. */
+int run_count_many(struct run *r, uint32_t events);
+static inline int run_count(struct run *r) { return run_count_many(r, 1); }
+/* Before a long step. -ETIME: the query is late. */
+int run_look_at_clock(struct run *r);
 
 /* Could the part have events that the query wants? */
 bool run_wants(const struct run *r, const struct part *part);
@@ -97,6 +102,9 @@ struct aggregate {
     /* Says whether the index's totals by minute answer the query. NULL: they do. */
     int (*totals_suffice)(void *arg, const struct opened *o, bool *ret);
     void *arg;
+    /* As add(), for the stripes of a packed segment. NULL: add() gets their frames. */
+    int (*add_stripes)(void *arg, const struct part_list *stripes, uint64_t from_ns,
+                       uint64_t to_ns);
 };
 
 /* May the index's totals by minute be used, as far as pattern, expiry and last index go? If the
@@ -137,7 +145,9 @@ int selection_next(struct selection *s, struct run *r);
 /* Lets the next event be the first one of the last timestamp up to until_ns, as far as the list is
  * in memory. False: that is the current timestamp, and nothing has changed. */
 bool selection_skip(struct selection *s, const struct run *r, uint64_t until_ns);
-/* Reads the current event and asks match(). Returns 1, 0 if it does not match, or an error. */
+/* Reads the current event. */
+int selection_fetch(struct selection *s, struct run *r, struct event_out *ret);
+/* The same, and it asks match(). Returns 1, 0 if it does not match, or an error. */
 int selection_read(struct selection *s, struct run *r, struct event_out *ret);
 
 #endif

@@ -76,7 +76,7 @@ int visible_walk(struct run *r, struct part *part, struct whole_minutes minutes,
     q.to_ns = minutes.to_ns;
     q.skips = NULL; /* the part was not skipped, and its correction must be complete */
     q.hole = NULL;
-    const int e = walk_with(r, &q, &(struct aggregate){ add, needs_frames, arg }, part);
+    const int e = walk_with(r, &q, &(struct aggregate){ add, needs_frames, arg, NULL }, part);
 
     return e == -ENODATA ? -EILSEQ : e; /* run_aggregate() would take it for a missing summary */
 }

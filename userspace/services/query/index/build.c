@@ -110,6 +110,8 @@ void index_build_for_frame(struct index_build *b, const uint32_t *symbol_hash, u
     b->only_n = n;
 }
 
+void index_build_drop_copies(struct index_build *b) { b->without_copies = true; }
+
 bool index_build_needs_records(const struct index_build *b)
 {
     return b->without_copies || b->needs_records;
@@ -617,7 +619,7 @@ static int write_lists_of(struct index_build *b, const struct ranked *symbol)
     const struct listed *listed = &b->listed[symbol->number];
     const size_t n = symbol->name->uses;
     const struct item *item = &b->scratch[listed->next - n];
-    const bool with_copies = !is_dense(b, item, n);
+    const bool with_copies = !b->without_copies && !is_dense(b, item, n);
     struct index_symbol row = row_here(b, n);
     struct list l = { .before.time_ns = b->header.time_min };
     int e;

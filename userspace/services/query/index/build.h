@@ -48,6 +48,8 @@ void index_build_take_memory(struct index_build *b, struct index_build *ended);
  * records stay in memory. Otherwise its lists have only the events with these hashes of symbols,
  * which it borrows. */
 void index_build_for_frame(struct index_build *b, const uint32_t *symbol_hash, unsigned n);
+/* Leaves the copies of events out of the lists, as for a whole segment, whose file gets stripes. */
+void index_build_drop_copies(struct index_build *b);
 /* Is there an event so far that can only be read from its record? */
 bool index_build_needs_records(const struct index_build *b);
 /* Announces about how many bytes of log will come, so that arrays need not grow and move. */

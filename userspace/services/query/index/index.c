@@ -185,9 +185,8 @@ static int get_page_next(const struct index *x, enum index_section s, uint32_t n
     return e;
 }
 
-/* Takes the row from the page that was read last, if it is there. */
-static int get_row_next(const struct index *x, struct index_cache *cache, enum index_section s,
-                        uint32_t number, uint32_t bytes, void *ret)
+int index_get_row_next(const struct index *x, struct index_cache *cache, enum index_section s,
+                       uint32_t number, uint32_t bytes, void *ret)
 {
     uint32_t rows = INDEX_ROOM / bytes, page = number / rows, at = number % rows;
     const struct index_page *p;
@@ -204,7 +203,7 @@ int index_get_record_next(const struct index *x, struct index_cache *cache, uint
                           struct index_record *ret)
 {
     assert(number < x->header.next - x->header.first);
-    return get_row_next(x, cache, SECTION_RECORDS, number, sizeof *ret, ret);
+    return index_get_row_next(x, cache, SECTION_RECORDS, number, sizeof *ret, ret);
 }
 
 int index_get_sum_next(const struct index *x, struct index_cache *cache, uint64_t piece,
@@ -243,8 +242,9 @@ int index_get_kind(const struct index *x, uint32_t number, struct index_kind *re
     if (x->totals != NULL)
         return totals_get_kind(x, number, ret);
     cache.number = 0;
-    e = number < x->header.kinds ? get_row_next(x, &cache, SECTION_KINDS, number, sizeof *ret, ret)
-                                 : -EILSEQ;
+    e = number < x->header.kinds
+            ? index_get_row_next(x, &cache, SECTION_KINDS, number, sizeof *ret, ret)
+            : -EILSEQ;
     return e == 0 && ret->source_bytes > sizeof ret->source ? -EILSEQ : e;
 }
 
@@ -262,7 +262,7 @@ static int get_symbol(const struct index *x, struct index_cache *cache, uint32_t
     const size_t head = sizeof((struct index_symbol_row *)0)->longer.head;
     struct index_symbol_row row;
     char end[sizeof row];
-    int e = get_row_next(x, cache, SECTION_SYMBOLS, number, sizeof row, &row);
+    int e = index_get_row_next(x, cache, SECTION_SYMBOLS, number, sizeof row, &row);
 
     if (e < 0)
         return e;
@@ -270,7 +270,7 @@ static int get_symbol(const struct index *x, struct index_cache *cache, uint32_t
     memcpy((char *)ret + offsetof(struct index_symbol, events_at), row.rest, sizeof row.rest);
     if (ret->name_bytes <= sizeof row.name)
         return 0;
-    e = get_row_next(x, cache, SECTION_SYMBOLS, row.longer.end_row, sizeof end, end);
+    e = index_get_row_next(x, cache, SECTION_SYMBOLS, row.longer.end_row, sizeof end, end);
     if (e == 0)
         memcpy(ret->name + head, end, sizeof ret->name - head);
     return e;
@@ -542,8 +542,8 @@ static int find_page(const struct index_cursor *c, uint64_t time_ns, uint64_t *r
             high = middle - 1;
             continue;
         }
-        e = get_row_next(c->index, &cache, SECTION_TIMES, (uint32_t)middle, sizeof first_ns,
-                         &first_ns);
+        e = index_get_row_next(c->index, &cache, SECTION_TIMES, (uint32_t)middle, sizeof first_ns,
+                               &first_ns);
         if (e < 0)
             return e;
         if (first_ns < time_ns || (c->newest_first && first_ns == time_ns))

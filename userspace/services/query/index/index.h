@@ -52,6 +52,9 @@ int index_get_record_next(const struct index *x, struct index_cache *cache, uint
                           struct index_record *ret);
 int index_get_symbol_next(const struct index *x, struct index_cache *cache, uint32_t number,
                           struct index_symbol *ret);
+/* The same for a row of any section. */
+int index_get_row_next(const struct index *x, struct index_cache *cache, enum index_section s,
+                       uint32_t number, uint32_t bytes, void *ret);
 /* The checksum of the piece with that number in the segment. Its page is not checked, because no
  * piece fits the sum of another one. */
 int index_get_sum_next(const struct index *x, struct index_cache *cache, uint64_t piece,

@@ -15,6 +15,7 @@
 #include "base/job/pause.h"
 #include "query/index/build.h"
 #include "query/index/state.h"
+#include "query/index/stripes.h"
 
 static int add_records(struct index_build *b, struct sealed_walk *w, struct risk *risk,
                        const _Atomic bool *stop)
@@ -66,6 +67,7 @@ int index_gather_rest(int dir, const struct sealed_segment *s, struct sealed_wal
     int e;
 
     w->segment.next = s->next;
+    index_build_drop_copies(build);
     e = add_records(build, w, m->risk, m->stop) ?: sealed_digest(dir, s, digest);
     /* The segment behind it has another digest at its beginning if one of the two is being
      * replaced. */
@@ -161,6 +163,7 @@ static bool leaves_room(int dir, const struct sealed_segment *s, size_t bytes)
 int index_write(int dir, const struct sealed_segment *s, const struct index_pieces *pieces)
 {
     const size_t bytes = pieces->bytes;
+    const struct index_header *header = pieces->at[0].data;
     struct file_pace pace = { 0 };
     char name[SEALED_NAME_BYTES], temporary[SEALED_NAME_BYTES + 8];
     int e, file;
@@ -171,6 +174,8 @@ int index_write(int dir, const struct sealed_segment *s, const struct index_piec
     e = file < 0 ? file : file_allocate(file, bytes);
     for (size_t i = 0, at = 0; e == 0 && i < pieces->n; at += pieces->at[i++].bytes)
         e = file_write_paced(&pace, file, pieces->at[i].data, pieces->at[i].bytes, at);
+    if (e == 0 && header->events > 0 && !index_has_stripes(header))
+        e = index_append_stripes(dir, s, *header, file, &pace);
     if (e == 0)
         e = file_sync(file);
     if (file >= 0) {
@@ -183,7 +188,7 @@ int index_write(int dir, const struct sealed_segment *s, const struct index_piec
         (void)file_remove(dir, temporary);
     if (e == 0 && is_removed(dir, s)) /* meanwhile, so nobody else would remove the index */
         (void)file_remove(dir, name);
-    return e;
+    return e == -ENOENT && is_removed(dir, s) ? 0 : e;
 }
 
 int index_save(int dir, const struct sealed_segment *s, struct index_maker *m)
@@ -221,13 +226,14 @@ int index_open_valid(struct index **ret, int dir, const struct sealed_segment *s
     return 0;
 }
 
-/* Are these the bytes of the open file, and all of them? */
+/* Are these the bytes of the open file, apart from its stripes? */
 static int compare(const struct index *x, const uint8_t *image, size_t bytes)
 {
+    const struct index_header header = index_without_stripes(x->header);
     struct index_page page;
-    int e = x->header.pages * (uint64_t)sizeof page == bytes ? 0 : -EILSEQ;
+    int e = memcmp(&header, image, sizeof header) == 0 ? 0 : -EILSEQ;
 
-    for (size_t at = 0; e == 0 && at < bytes; at += sizeof page) {
+    for (size_t at = sizeof page; e == 0 && at < bytes; at += sizeof page) {
         e = file_read(x->file, &page, sizeof page, at);
         if (e == 0 && memcmp(&page, image + at, sizeof page) != 0)
             e = -EILSEQ;
@@ -259,9 +265,13 @@ int index_verify(int dir, const struct sealed_segment *s, struct index_maker *m)
     if (e == 0)
         e = compare(x, image, bytes);
     if (e == -EILSEQ && image != NULL &&
-        (x->header.version < INDEX_VERSION || !index_has_traits(x) || x->header.risk_origin != 1 ||
+        (x->header.version < INDEX_VERSION || !index_has_traits(x) ||
+         (x->header.events > 0 && !index_has_stripes(&x->header)) || x->header.risk_origin != 1 ||
          log_begins_late(dir) || (m->risk != NULL && risk_differs_from_earlier(m->risk))))
-        e = index_check(x);
+        e = 0;
+    e = e ?: index_check(x);
+    if (e == 0 && index_has_stripes(&x->header))
+        e = index_verify_stripes(dir, s, x);
     index_maker_rest(&once);
     free(image);
     index_close(x);

@@ -2,7 +2,8 @@
  * make.h - the index file of a sealed segment: made from the segment, saved, compared with it.
  *
  * The file gets its name only when it is whole and on the disk, so a crash leaves no incomplete
- * index. Every process that makes it, at any time, writes the same bytes.
+ * index. Every process that makes it, at any time, writes the same bytes, except where another
+ * release of zstd compresses its stripes differently.
  *
  * Thread:  any, several at a time.
  * Memory:  as build.h, for one segment.
@@ -52,7 +53,7 @@ int index_gather_rest(int dir, const struct sealed_segment *s, struct sealed_wal
  * unknown version, or of another log), or the system's error. */
 int index_open_valid(struct index **ret, int dir, const struct sealed_segment *s);
 
-/* Is the file the one that index_save() would make? Compares every byte. Returns as above. If the
+/* Is the file the one that index_save() would make? Compares every byte, and restores the stripes. Returns as above. If the
  * log's beginning is missing, or the file or an earlier one was of version 2, it may have other
  * risk scores than would be made now. Then only the checksums have to be right. */
 int index_verify(int dir, const struct sealed_segment *s, struct index_maker *m);

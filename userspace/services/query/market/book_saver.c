@@ -88,7 +88,8 @@ static int ask(struct book_saver *s, struct query q, struct name *symbol)
     q.match_arg = s->arg;
     if (s->frames != NULL)
         *s->frames = MIN(symbol->uses / FRAME_EVENTS, FRAMES_MAX);
-    e = market_give(&market, s->parts, &q, &request, ignore, NULL, &result);
+    e = market_give(&market, s->parts, &q, &request, &(struct query_reader){ .each = ignore },
+                    &result);
     market_free(market);
     if (e == BUDGET_SHORT)
         return e;

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "config/quantity.h"
 #include "proto/event.pb.h"
@@ -70,8 +71,7 @@ struct query market_query(const struct market *m, uint8_t type)
     return q;
 }
 
-/* A part of the work goes on counting where the one before it ended. */
-static int account(struct market *m, const struct query_result *part, int e)
+int market_account(struct market *m, const struct query_result *part, int e)
 {
     const uint64_t max = m->query->events_read_max;
 
@@ -90,18 +90,7 @@ int market_read(struct market *m, const struct query *q, bool newest_first, uint
                       ? query_events(m->parts, q, newest_first, limit, after, each, arg, &part)
                       : 0;
 
-    return account(m, &part, e);
-}
-
-int market_read_standing(struct market *m, const struct query *q, bool newest_first, uint64_t limit,
-                         struct query_place after,
-                         int (*each)(void *arg, const struct event_out *event), void *arg)
-{
-    struct query_result part = { 0 };
-    const int e =
-        standing_events(&m->standing, m->parts, q, newest_first, limit, after, each, arg, &part);
-
-    return account(m, &part, e);
+    return market_account(m, &part, e);
 }
 
 int market_search(struct market *m, struct last_events *t, const struct query *q)
@@ -109,7 +98,7 @@ int market_search(struct market *m, struct last_events *t, const struct query *q
     struct query_result part = { 0 };
     const int e = last_events_search(t, m->parts, q, &part);
 
-    return account(m, &part, e);
+    return market_account(m, &part, e);
 }
 
 static int prepare(struct market *m)
@@ -128,8 +117,7 @@ static int prepare(struct market *m)
 }
 
 int market_give(struct market **market, struct parts *p, const struct query *q,
-                const sluice_v1_QueryRequest *request,
-                int (*each)(void *arg, const struct event_out *event), void *arg,
+                const sluice_v1_QueryRequest *request, struct query_reader *to,
                 struct query_result *ret)
 {
     struct market *m = *market;
@@ -146,6 +134,14 @@ int market_give(struct market **market, struct parts *p, const struct query *q,
     m->query = q;
     m->request = request;
     m->result = ret;
+    if (request->market == sluice_v1_QueryRequest_Market_WITH_QUOTE && to->vectors != NULL &&
+        !request->newest_first && !request->as_sent && !m->needs_lanes) {
+        e = quote_stream_give(m, to);
+        if (!m->needs_lanes)
+            return MIN(e, 0);
+        quote_stream_free(m->stream);
+        m->stream = NULL;
+    }
     while (e == 0 && (request->limit == 0 || ret->events < request->limit)) {
         struct event_out event;
 
@@ -159,7 +155,7 @@ int market_give(struct market **market, struct parts *p, const struct query *q,
             event.quote = event_list_get(&m->quotes, m->quote_of[m->next]);
         m->next++;
         ret->events++;
-        e = each(arg, &event);
+        e = to->each(to->arg, &event);
     }
     frame_reader_fini(&m->frames); /* the client may pause for long */
     return e < 0 ? e : 0;
@@ -172,6 +168,8 @@ void market_free(struct market *m)
     event_list_fini(&m->events);
     event_list_fini(&m->quotes);
     with_quote_forget(m);
+    quote_stream_free(m->stream);
+    scans_close(m->scans);
     standing_fini(&m->standing);
     free(m);
 }

@@ -32,11 +32,10 @@ static inline bool market_can_continue(const sluice_v1_QueryRequest *request)
            request->market != sluice_v1_QueryRequest_Market_BOOK;
 }
 
-/* Gives events to each(), as query_events() does. *market begins as NULL. With the same one, the
- * next call continues where each() has ended this one. */
+/* Gives events to the reader, with the order and the limit of the request. *market begins as NULL.
+ * With the same one, the next call continues where the reader has ended this one. */
 int market_give(struct market **market, struct parts *p, const struct query *q,
-                const sluice_v1_QueryRequest *request,
-                int (*each)(void *arg, const struct event_out *event), void *arg,
+                const sluice_v1_QueryRequest *request, struct query_reader *to,
                 struct query_result *ret);
 
 void market_free(struct market *m); /* safe on NULL */

@@ -11,12 +11,13 @@
 #include <sys/param.h>
 
 #include "base/alloc.h"
-#include "base/clock.h"
+#include "base/job/budget.h"
 #include "base/protobuf/event_bounds.h"
 #include "proto/event.pb.h"
 #include "query/index/format/fields.h"
 
 #define TRADES_BYTES_MAX (1u << 20)
+#define LANES_WITH_SCANS 3u /* keep their stripes for the next trades, which takes memory */
 
 /* The quotes that a trade is offered next. It only moves down this list. */
 enum choice { ANY_QUOTE, OWN_SOURCE, OWN_SOURCE_AND_CURRENCY, OWN_CURRENCY, CHOSEN };
@@ -34,6 +35,8 @@ struct quote_lane {
     struct quote_sides **sides; /* for the first sides_n symbols of in_force */
     size_t sides_n, sides_room;
     bool reads_all_quotes; /* also those that no trade gets */
+    bool keeps_scans;
+    struct scans *scans;
 };
 
 /* Some of the market's trades in one lane. */
@@ -64,14 +67,6 @@ static void fields_of(struct index_fields *ret, struct event_list *list, size_t 
     index_fields_of(ret, event_list_get(list, number));
 }
 
-/* The time of the oldest quote that a trade of this time may get. */
-static uint64_t oldest_quote_ns(const struct market *m, uint64_t trade_ns)
-{
-    const uint64_t age_ms = m->request->quote_age_ms_max;
-
-    return age_ms > 0 && age_ms <= trade_ns / NS_PER_MS ? trade_ns - age_ms * NS_PER_MS : 0;
-}
-
 /* Without a currency, a trade or a quote fits any. */
 static bool fits_currency(const struct index_fields *quote, const void *currency, size_t bytes)
 {
@@ -89,6 +84,8 @@ static void lane_forget(struct quote_lane *l)
     while (l->sides_n > 0)
         quote_sides_free(l->sides[--l->sides_n]);
     free(l->sides);
+    scans_close(l->scans);
+    l->scans = NULL;
     l->sides = NULL;
     l->sides_room = l->seen_to_ns = 0;
 }
@@ -135,7 +132,7 @@ static int join_before(struct joining *j, uint64_t time_ns)
         const struct event_out *quote = &l->in_force.symbol[t->symbol].last[LAST_QUOTE].copy.out;
         const struct event_out *before =
             j->listed != MARKET_NO_QUOTE ? &m->quotes.event[j->listed].out : NULL;
-        const uint64_t oldest_ns = oldest_quote_ns(m, time_of(j, j->joined));
+        const uint64_t oldest_ns = market_oldest_quote_ns(m, time_of(j, j->joined));
         const bool has_quote = quote->index != 0 && quote->time_ns >= oldest_ns;
         /* A side that was joined for the trade before may be too old for this one. */
         const bool may_differ = oldest_ns > 0 && l->sides[t->symbol] != NULL;
@@ -206,6 +203,22 @@ static int find_earlier_quotes(struct joining *j)
     return e == 0 && t->wanted_n > 0 ? market_search(j->market, t, &q) : e;
 }
 
+static int read_quotes(struct joining *j, const struct query *q)
+{
+    struct quote_lane *l = j->lane;
+    struct query_reader to = {
+        .each = on_quote, .arg = j, .fields = UINT32_MAX, .scans = l->keeps_scans ? &l->scans : NULL
+    };
+    struct query_result part = { 0 };
+    struct merge *merge = NULL;
+    const int e = q->from_ns < l->seen_to_ns ? merge_open(&merge, j->market->parts, q, &to, &part)
+                                                   ?: merge_until(merge, l->seen_to_ns)
+                                             : 0;
+
+    merge_close(merge);
+    return market_account(j->market, &part, e);
+}
+
 static int join(struct joining *j)
 {
     struct quote_lane *l = j->lane;
@@ -226,11 +239,11 @@ static int join(struct joining *j)
     if (l->seen_to_ns == 0)
         l->seen_from_ns = l->seen_to_ns = time_of(j, 0);
     q.from_ns = l->seen_to_ns;
-    q.to_ns = l->seen_to_ns = time_of(j, j->n - 1) + 1;
+    l->seen_to_ns = time_of(j, j->n - 1) + 1;
+    q.to_ns = l->keeps_scans ? q.to_ns : l->seen_to_ns;
     q.needed_at = l->reads_all_quotes ? NULL : next_trade_ns;
     q.needed_arg = j;
-    e = number_symbols(j) ?: find_earlier_quotes(j)
-        ?: market_read(j->market, &q, false, 0, (struct query_place){ 0 }, on_quote, j);
+    e = number_symbols(j) ?: find_earlier_quotes(j) ?: read_quotes(j, &q);
     if (e != 0 || !j->is_spoilt)
         return e ?: join_before(j, UINT64_MAX);
     lane_forget(l);
@@ -261,14 +274,17 @@ static struct lane_key key_of(struct market *m, size_t trade, enum choice choice
 static struct quote_lane *lane_get(struct market *m, const struct lane_key *key)
 {
     struct quote_lane *l = m->lanes;
+    unsigned lanes = 0;
 
-    while (l != NULL && memcmp(&l->key, key, sizeof *key) != 0)
+    for (; l != NULL && memcmp(&l->key, key, sizeof *key) != 0; lanes++)
         l = l->next;
     if (l == NULL && (l = malloc(sizeof *l)) != NULL) {
         /* A query leaves out replaced quotes without asking for their currency. */
         *l = (struct quote_lane){ .next = m->lanes,
                                   .key = *key,
-                                  .reads_all_quotes = key->currency[0] != '\0' };
+                                  .reads_all_quotes = key->currency[0] != '\0',
+                                  .keeps_scans = lanes < LANES_WITH_SCANS &&
+                                                 !m->request->newest_first && !budget_is_tight() };
         m->lanes = l;
     }
     return l;
@@ -373,12 +389,16 @@ int with_quote_prepare(struct market *m)
     struct query trades = market_query(m, sluice_v1_EventType_TRADE);
     const uint64_t limit =
         MIN(r->limit > 0 ? r->limit - m->result->events : UINT64_MAX, MARKET_TRADES_MAX);
+    struct query_reader to = { r->newest_first,   limit, m->after, on_trade, m, UINT32_MAX,
+                               .scans = &m->scans };
+    struct query_result part;
+    int e;
 
     trades.frames = &m->frames;
     event_list_clear(&m->quotes);
     for (struct quote_lane *l = m->lanes; r->newest_first && l != NULL; l = l->next)
         lane_forget(l);
-    return (r->as_sent ? market_read : market_read_standing)(m, &trades, r->newest_first, limit,
-                                                             m->after, on_trade, m)
-               ?: join_all(m);
+    e = r->as_sent ? query_read(m->parts, &trades, &to, &part)
+                   : standing_read(&m->standing, m->parts, &trades, &to, &part);
+    return market_account(m, &part, e) ?: join_all(m);
 }

@@ -10,6 +10,7 @@
  * header and the page's number, and covers all in front of it.
  *
  *   | header | records | kinds | symbols | events | counts | bars | times | scores | state | sums |
+ *   | stripes | stripe rows |
  *
  *   records  a row for each record of the segment: where it is, its events' time range, and what
  *            they have in common
@@ -29,13 +30,16 @@
  *   state    the state that the next segment's scores begin with, as query/index/risk/risk.c saves
  *            it; only in files, and only where risk_end_segment() says so
  *   sums     a checksum for each 4 KiB of each block, in the order of the log: index_piece_sum()
+ *   stripes  the segment's records as stripes (cluster/columns/stripe.h), back to back
+ *   stripe rows  a row for each of them. These two sections are only in files, since release 0.9
  *
  * Rows have a fixed size, and as many as fit are in a page. Entries are varints:
  *
  *   event    time - before, and then the step from the place before: place - before (zigzag), where
  *            place = record * 2048 + slot. Before is the entry before it in the list; at the
  *            beginning of a list, and of a page, it is time_min and place 0.
- *            In a symbol's list, the kind and perhaps a copy of the event follow (copy.h).
+ *            In a symbol's list, the kind follows. So does a copy of the event (copy.h) in the open
+ *            segment, and in the files of release 0.8.
  *            In the list of all, the first number has more bits below the time: the symbol's row
  *            and the kind, each in as few as the segment needs, and one that is 0 if the step is 1
  *            and left out.
@@ -94,7 +98,9 @@ enum index_section {
     SECTION_SCORES,
     SECTION_STATE,
     SECTION_SUMS,
-    SECTION_N,
+    SECTION_N, /* of a build; stripes.h appends the others */
+    SECTION_STRIPES = SECTION_N,
+    SECTION_STRIPE_ROWS,
 };
 
 struct index_page {
@@ -133,6 +139,16 @@ struct index_record {
     uint32_t first_sum; /* sums of the segment before this record */
 };
 _Static_assert(sizeof(struct index_record) == 64, "stored");
+
+struct index_stripe {
+    uint64_t first, next;        /* its records */
+    uint64_t time_min, time_max; /* of its events */
+    uint64_t offset;             /* among the bytes of the section */
+    uint32_t events;
+    uint32_t bytes, directory_bytes;
+    uint32_t crc; /* tells it from other stripes of the same records */
+};
+_Static_assert(sizeof(struct index_stripe) == 56, "stored");
 
 enum index_kind_flag {
     KIND_AMENDS = 1,     /* cancels and corrections */

@@ -1,0 +1,543 @@
+/*
+ * scan.c - chooses a stripe's chunks and runs by its directory, loads their columns, narrows their
+ * rows step by step, and sorts the rest by time.
+ */
+#include "query/engine/scan.h"
+
+#include <errno.h>
+#include <sys/param.h>
+
+#include "base/alloc.h"
+#include "base/decimal.h"
+#include "proto/event.pb.h"
+#include "query/engine/verdicts.h"
+#include "query/index/format/fields.h"
+
+#define SOURCE_BIT EVENT_TOP_BIT(sluice_v1_Event_source_tag)
+#define SCALE_BITS(Message)                                                                        \
+    (EVENT_DETAIL_BIT(sluice_v1_##Message##_price_scale_tag) |                                     \
+     EVENT_DETAIL_BIT(sluice_v1_##Message##_size_scale_tag))
+
+/* The state of scan_run(). */
+struct scanning {
+    struct scan *scan;
+    const struct query *query;
+    uint32_t pattern_fields;
+    uint32_t place_end; /* the query ends before it */
+    uint32_t withdrawals_n;
+    const struct withdrawal **withdrawal; /* those that meet the stripe's records */
+    uint8_t *is_watched;                  /* by symbol; NULL: all are */
+    uint8_t layout_flags[STRIPE_LAYOUTS_MAX];
+};
+
+/* --- the directory ---------------------------------------------------------------------------- */
+
+static enum scan_message message_of(unsigned detail)
+{
+    return detail == sluice_v1_Event_trade_tag   ? SCAN_TRADE
+           : detail == sluice_v1_Event_quote_tag ? SCAN_QUOTE
+           : detail == 0                         ? SCAN_EVENT
+                                                 : SCAN_MESSAGES;
+}
+
+static bool is_known(const struct stripe_column *c)
+{
+    const enum scan_message message = message_of(c->detail);
+
+    return message != SCAN_MESSAGES && c->field < EVENT_NUMBERS &&
+           scan_kind(message, c->field) == c->kind && c->kind != SCAN_NO_KIND;
+}
+
+/* Finds the columns of the known fields, and the layouts that have no others. */
+static void read_layouts(struct scanning *g)
+{
+    struct scan *s = g->scan;
+    const struct stripe *t = s->stripe;
+
+    memset(s->column, STRIPE_ABSENT, sizeof s->column);
+    for (unsigned c = STRIPE_FIELDS; c < t->columns; c++)
+        if (is_known(&t->column[c]))
+            s->column[message_of(t->column[c].detail)][t->column[c].field] = (uint8_t)c;
+    s->column[SCAN_EVENT][sluice_v1_Event_timestamp_ns_tag] = STRIPE_TIME;
+    for (uint32_t i = 0; i < t->layouts; i++) {
+        const struct stripe_layout *l = &t->layout[i];
+        const enum scan_message message = message_of(l->detail);
+        bool is_plain = (message == SCAN_TRADE || message == SCAN_QUOTE) &&
+                        (l->fields & EVENT_TOP_BIT(sluice_v1_Event_type_tag)) != 0;
+
+        for (unsigned k = 0; is_plain && k < l->steps; k++)
+            is_plain = l->step[k] < STRIPE_FIELDS || is_known(&t->column[l->step[k]]);
+        g->layout_flags[i] = is_plain ? ROW_IS_PLAIN : 0;
+        if (message == SCAN_TRADE &&
+            (l->fields & EVENT_DETAIL_BIT(sluice_v1_Trade_trade_id_tag)) != 0)
+            g->layout_flags[i] |= ROW_HAS_TRADE_ID;
+    }
+}
+
+/* A watch list is sorted like the stripe's symbols, so one pass over both finds those in common. */
+static int find_watched(struct scanning *g)
+{
+    const struct stripe *t = g->scan->stripe;
+    const struct query_name *name = query_symbols(g->query), *end = name + g->query->symbols;
+    const bool is_sorted = query_has_watch_list(g->query);
+
+    if (name == end)
+        return 0;
+    if ((g->is_watched = calloc(t->symbols + 1, 1)) == NULL)
+        return -ENOMEM;
+    for (uint32_t at = 0; name < end && at < t->symbols; name++) {
+        const size_t bytes = strlen(name->text);
+        uint32_t i = is_sorted ? at : stripe_find_symbol(t, name->text, bytes);
+        int order = 1;
+
+        while (i < t->symbols &&
+               (order = stripe_compare_symbol(&t->symbol[i], name->text, bytes)) < 0)
+            i++;
+        g->is_watched[i] |= order == 0;
+        at = is_sorted ? i : 0;
+    }
+    return 0;
+}
+
+static int find_withdrawals(struct scanning *g)
+{
+    const struct withdrawn *list = query_withdrawn(g->query);
+    const struct part *part = g->scan->part;
+    uint32_t room = 0;
+
+    for (uint32_t i = 0; i < withdrawn_count(list); i++) {
+        const struct withdrawal *w = &list->at[i];
+
+        if (!withdrawal_meets(w, part->first, part->next - 1) ||
+            w->scope.from_ns > part->time_max || withdrawal_last_ns(w) < part->time_min)
+            continue;
+        if (!ALLOC_GROW(g->withdrawal, room, g->withdrawals_n + 1))
+            return -ENOMEM;
+        g->withdrawal[g->withdrawals_n++] = w;
+    }
+    return 0;
+}
+
+static uint32_t place_of_record(const struct stripe *t, uint64_t index)
+{
+    const uint64_t number = MAX(index, t->first) - t->first;
+
+    return number < t->records ? t->record[number].first_place : t->events;
+}
+
+/* The first place that has not expired for this type. The log's time never runs backwards. */
+static uint32_t first_place(const struct scanning *g, uint8_t type)
+{
+    const struct stripe *t = g->scan->stripe;
+    const struct expiry *x = g->query->expiry;
+    uint64_t index = MAX(t->first, g->query->first);
+
+    while (x != NULL && index < t->first + t->records &&
+           !expiry_sees(x, index, t->record[index - t->first].time_ns, type))
+        index++;
+    return place_of_record(t, index);
+}
+
+static bool wants_chunk(const struct scanning *g, const struct stripe_chunk *c)
+{
+    const struct scan_wish *w = &g->scan->wish;
+    const struct query *q = g->query;
+    bool is_watched = g->is_watched == NULL;
+
+    if (c->time_max < w->from_ns || c->time_min >= w->to_ns ||
+        (q->types > 0 && memchr(q->type, c->type, q->types) == NULL))
+        return false;
+    for (const struct stripe_run *run = c->run; !is_watched && run < c->run + c->runs; run++)
+        is_watched = g->is_watched[run->symbol];
+    return is_watched && first_place(g, c->type) < g->place_end;
+}
+
+static int begin(struct scanning *g, struct scan *s)
+{
+    const struct query *q = s->wish.query;
+    const int e = s->directory == NULL ? stripe_input_directory(&s->input, &s->directory) : 0;
+
+    g->scan = s;
+    g->query = q;
+    g->withdrawals_n = 0;
+    g->withdrawal = NULL;
+    g->is_watched = NULL;
+    if (e < 0)
+        return e;
+    s->stripe = s->directory->data;
+    g->place_end = place_of_record(s->stripe, MIN(q->last, s->part->next - 1) + 1);
+    g->pattern_fields = verdicts_fields(q);
+    s->fields = q->match != NULL && g->pattern_fields == 0 ? UINT32_MAX
+                                                           : s->wish.fields | g->pattern_fields;
+    return find_watched(g) ?: find_withdrawals(g);
+}
+
+static void end(struct scanning *g)
+{
+    free(g->withdrawal);
+    free(g->is_watched);
+}
+
+/* --- the rows of a chunk ---------------------------------------------------------------------- */
+
+/* Lists the rows of the wanted symbols, times and places. Returns their number. */
+static uint32_t list_rows(const struct scanning *g, uint8_t chunk, struct scan_row *ret)
+{
+    const struct scan *s = g->scan;
+    const struct stripe_chunk *c = &s->stripe->chunk[chunk];
+    const struct stripe_vector time = s->vector[chunk][STRIPE_TIME],
+                               place = s->vector[chunk][STRIPE_PLACE];
+    const uint64_t from_ns = s->wish.from_ns, width_ns = s->wish.to_ns - from_ns;
+    const uint32_t first = first_place(g, c->type), places = g->place_end - first;
+    uint32_t n = 0;
+
+    for (const struct stripe_run *run = c->run; run < c->run + c->runs; run++) {
+        const uint16_t symbol = run->symbol;
+
+        if (g->is_watched != NULL && !g->is_watched[symbol])
+            continue;
+        for (uint32_t i = run->first, end = i + run->rows; i < end; i++) {
+            const uint64_t time_ns = stripe_value(&time, i);
+            const uint32_t at = (uint32_t)stripe_value(&place, i);
+
+            ret[n] = (struct scan_row){ time_ns, (uint16_t)at, symbol, (uint16_t)i, chunk, 0 };
+            n += (time_ns - from_ns < width_ns) & (at - first < places);
+        }
+    }
+    return n;
+}
+
+static bool has_scales(const struct scan *s, unsigned chunk, unsigned row,
+                       enum scan_message message)
+{
+    const bool is_trade = message == SCAN_TRADE;
+    const unsigned price =
+        is_trade ? sluice_v1_Trade_price_scale_tag : sluice_v1_Quote_price_scale_tag;
+    const unsigned size =
+        is_trade ? sluice_v1_Trade_size_scale_tag : sluice_v1_Quote_size_scale_tag;
+    const struct stripe_vector *a = scan_column(s, chunk, message, price);
+    const struct stripe_vector *b = scan_column(s, chunk, message, size);
+
+    if (row == STRIPE_CHUNK_ROWS) /* all of them */
+        return MAX(a->highest, b->highest) <= DECIMAL_SCALE_MAX;
+    return MAX(stripe_value(a, row), stripe_value(b, row)) <= DECIMAL_SCALE_MAX;
+}
+
+/* Sets the flags that follow from the layouts. Returns whether all rows are plain. */
+static bool mark_rows(const struct scanning *g, struct scan_row *row, uint32_t n)
+{
+    const struct scan *s = g->scan;
+    const uint8_t chunk = row->chunk, type = s->stripe->chunk[chunk].type;
+    const unsigned detail = type == sluice_v1_EventType_TRADE   ? sluice_v1_Event_trade_tag
+                            : type == sluice_v1_EventType_QUOTE ? sluice_v1_Event_quote_tag
+                                                                : 0;
+    const struct stripe_vector layout = s->vector[chunk][STRIPE_LAYOUT];
+    const uint8_t always = g->query->match == NULL ? ROW_MATCHES : 0;
+    const bool all_have_scales =
+        detail != 0 && has_scales(s, chunk, STRIPE_CHUNK_ROWS, message_of(detail));
+    uint8_t all = ROW_IS_PLAIN;
+
+    for (uint32_t i = 0; i < n; i++) {
+        const uint64_t l = stripe_value(&layout, row[i].row);
+        uint8_t flags = g->layout_flags[l] | always;
+
+        if (s->stripe->layout[l].detail != detail ||
+            (!all_have_scales &&
+             (detail == 0 || !has_scales(s, chunk, row[i].row, message_of(detail)))))
+            flags &= (uint8_t)~ROW_IS_PLAIN;
+        all &= row[i].flags = flags;
+    }
+    return all != 0;
+}
+
+static bool wants_source(const struct query *q, const uint8_t *text, size_t bytes)
+{
+    for (unsigned i = 0; i < q->sources; i++)
+        if (strlen(q->source[i].text) == bytes && memcmp(q->source[i].text, text, bytes) == 0)
+            return true;
+    return q->sources == 0;
+}
+
+/* For a row that is not plain, or that a withdrawal may hide. Returns 1, 0 or an error. */
+static int wants_event(const struct scanning *g, const struct scan_row *row)
+{
+    struct scan *s = g->scan;
+    const uint32_t fields = (row->flags & ROW_IS_PLAIN) != 0 ? SOURCE_BIT : EVENT_ALL_FIELDS;
+    const uint64_t flags = stripe_value(&s->vector[row->chunk][STRIPE_FLAGS], row->row);
+    const int bytes =
+        stripe_restore_event(s->reader, row->chunk, row->row, row->symbol, fields, s->event.data);
+    const uint64_t index = g->withdrawals_n > 0 ? scan_place(s, row).index : 0;
+    struct index_fields f;
+
+    if (bytes < 0)
+        return bytes;
+    for (uint32_t i = 0; i < g->withdrawals_n; i++)
+        if (withdrawal_has_event(g->withdrawal[i], index, s->event.data, (size_t)bytes))
+            return 0;
+    index_fields_read(&f, s->event.data, (size_t)bytes);
+    index_fields_decide(&f, (flags & DESC_ARRIVAL) == 0);
+    const bool amends = f.amends && s->stripe->chunk[row->chunk].type == sluice_v1_EventType_TRADE;
+
+    return g->query->amendments != (amends ? AMENDMENTS_NONE : AMENDMENTS_ONLY) &&
+           wants_source(g->query, f.source, f.source_bytes);
+}
+
+/* Keeps the rows of the wanted sources and kinds that no withdrawal hides. Returns their number, or
+ * an error. */
+static int keep_visible(const struct scanning *g, struct scan_row *row, uint32_t n, bool are_plain)
+{
+    const struct query *q = g->query;
+    const struct stripe_vector *source =
+        scan_column(g->scan, row->chunk, SCAN_EVENT, sluice_v1_Event_source_tag);
+    uint64_t last_source = UINT64_MAX;
+    bool is_wanted = q->amendments != AMENDMENTS_ONLY;
+    int kept = 0;
+
+    if (q->sources == 0 && g->withdrawals_n == 0 &&
+        (q->amendments == AMENDMENTS_TOO || (are_plain && is_wanted)))
+        return (int)n;
+    for (uint32_t i = 0; i < n; i++) {
+        int e;
+
+        if ((row[i].flags & ROW_IS_PLAIN) == 0 || g->withdrawals_n > 0) {
+            if ((e = wants_event(g, &row[i])) < 0)
+                return e;
+        } else if (q->sources > 0 && q->amendments != AMENDMENTS_ONLY &&
+                   stripe_value(source, row[i].row) != last_source) {
+            const struct wire text = stripe_text(source, row[i].row);
+
+            last_source = stripe_value(source, row[i].row);
+            e = is_wanted = wants_source(q, text.at, wire_left(&text));
+        } else {
+            e = is_wanted;
+        }
+        row[kept] = row[i];
+        kept += e;
+    }
+    return kept;
+}
+
+static int keep_matching(struct scan *s, struct scan_row *row, uint32_t n)
+{
+    const uint8_t keeps = s->wish.keeps_unmatched;
+    const int e = verdicts_judge(s, row, n);
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < n; i++) {
+        if ((row[i].flags & ROW_MATCHES_NOT) == 0 || (row[i].flags & keeps) != 0)
+            row[kept++] = row[i];
+    }
+    s->unmatched += n - kept;
+    return e ?: (int)kept;
+}
+
+/* Loads in steps, so that a chunk without wanted rows costs only the columns that tell so. */
+static int scan_chunk(struct scanning *g, uint8_t chunk)
+{
+    struct scan *s = g->scan;
+    const struct byte_source *from = s->input.source;
+    const uint8_t type = s->stripe->chunk[chunk].type;
+    const uint32_t filter =
+        g->pattern_fields | (g->query->sources > 0 || g->withdrawals_n > 0 ? SOURCE_BIT : 0) |
+        (type == sluice_v1_EventType_TRADE ? SCALE_BITS(Trade) : SCALE_BITS(Quote));
+    struct scan_row *row = s->spare + s->rows;
+    int n = stripe_load(s->reader, from, chunk, filter);
+
+    if (n < 0)
+        return n;
+    s->vector[chunk] = stripe_vectors(s->reader, chunk);
+    n = (int)list_rows(g, chunk, row);
+    const bool are_plain = n == 0 || mark_rows(g, row, (uint32_t)n);
+
+    if (!are_plain)
+        n = stripe_load(s->reader, from, chunk, UINT32_MAX) ?: n;
+    if (n > 0)
+        n = keep_visible(g, row, (uint32_t)n, are_plain);
+    if (n > 0 && g->pattern_fields != 0)
+        n = keep_matching(s, row, (uint32_t)n);
+    if (n <= 0)
+        return n;
+    s->rows += (uint32_t)n;
+    return stripe_load(s->reader, from, chunk, s->fields);
+}
+
+/* --- sorting ---------------------------------------------------------------------------------- */
+
+static inline bool is_before(const struct scan_row *a, const struct scan_row *b)
+{
+    return a->time_ns != b->time_ns ? a->time_ns < b->time_ns : a->place < b->place;
+}
+
+static void swap_rows(struct scan *s)
+{
+    struct scan_row *row = s->row;
+
+    s->row = s->spare;
+    s->spare = row;
+}
+
+/* Puts the rows into the order of the log, which is nearly that of time. */
+static int sort_by_place(struct scan *s)
+{
+    const struct scan_row *from = s->row;
+    struct scan_row *to = s->spare;
+    uint32_t n = 0;
+
+    memset(s->by_place, 0, s->stripe->events * sizeof *s->by_place);
+    for (uint32_t i = 0; i < s->rows; i++)
+        s->by_place[from[i].place] = (uint16_t)(i + 1);
+    for (uint32_t place = 0; place < s->stripe->events; place++) {
+        s->by_place[n] = s->by_place[place];
+        n += s->by_place[place] != 0;
+    }
+    for (uint32_t i = 0; i < n; i++)
+        to[i] = from[s->by_place[i] - 1];
+    swap_rows(s);
+    return n == s->rows ? 0 : -EILSEQ;
+}
+
+static uint32_t end_of_rise(const struct scan_row *row, uint32_t at, uint32_t n)
+{
+    while (at + 1 < n && !is_before(&row[at + 1], &row[at]))
+        at++;
+    return MIN(at + 1, n);
+}
+
+/* A merge sort of the stretches that are in order already. */
+static void sort_by_time(struct scan *s)
+{
+    for (uint32_t middle; (middle = end_of_rise(s->row, 0, s->rows)) < s->rows; swap_rows(s)) {
+        const struct scan_row *from = s->row;
+
+        for (uint32_t a = 0, to = 0; a < s->rows; middle = end_of_rise(from, a = to, s->rows)) {
+            const uint32_t end = end_of_rise(from, middle, s->rows);
+
+            for (uint32_t b = middle; to < end; to++)
+                s->spare[to] =
+                    from[b == end || (a < middle && !is_before(&from[b], &from[a])) ? a++ : b++];
+        }
+    }
+}
+
+static int sort_rows(struct scan *s)
+{
+    const int e = s->rows > s->stripe->events / 64 ? sort_by_place(s) : 0;
+
+    if (e < 0)
+        return e;
+    sort_by_time(s);
+    if (s->wish.order == SCAN_NEWEST_FIRST) {
+        for (uint32_t i = 0; i < s->rows; i++)
+            s->spare[i] = s->row[s->rows - 1 - i];
+        swap_rows(s);
+    }
+    return 0;
+}
+
+/* --- the scan --------------------------------------------------------------------------------- */
+
+static void free_rows(struct scan *s)
+{
+    free(s->row);
+    free(s->spare);
+    free(s->by_place);
+    free(s->score);
+    s->row = s->spare = NULL;
+    s->by_place = NULL;
+    s->score = NULL;
+    s->room = 0;
+}
+
+/* Memory that is not touched costs nothing, so most stripes fit into that of the first one. */
+static int make_room(struct scan *s)
+{
+    const uint32_t room = s->stripe->events + s->stripe->events / 4 + 1;
+
+    if (s->stripe->events >= s->room) {
+        free_rows(s);
+        s->row = malloc(room * sizeof *s->row);
+        s->spare = malloc(room * sizeof *s->spare);
+        s->by_place = malloc(room * sizeof *s->by_place);
+        s->score = malloc(room);
+        if (s->row == NULL || s->spare == NULL || s->by_place == NULL || s->score == NULL)
+            return -ENOMEM;
+        s->room = room;
+    }
+    if (buffer_room(&s->event, STRIPE_EVENT_BYTES) == NULL)
+        return -ENOMEM;
+    return (s->reader == NULL ? stripe_reader_open(&s->reader) : 0)
+               ?: stripe_reader_begin(s->reader, s->stripe);
+}
+
+void scan_run(struct scan *s)
+{
+    struct scanning g;
+    int e = begin(&g, s) ?: make_room(s);
+
+    s->rows = s->unmatched = 0;
+    if (e == 0)
+        read_layouts(&g);
+    for (uint32_t chunk = 0; e == 0 && chunk < s->stripe->chunks; chunk++)
+        if (wants_chunk(&g, &s->stripe->chunk[chunk]))
+            e = scan_chunk(&g, (uint8_t)chunk);
+    swap_rows(s);
+    s->error = e == 0 && s->wish.order != SCAN_BY_SYMBOL ? sort_rows(s) : e;
+    end(&g);
+}
+
+void scan_announce(struct scan *s)
+{
+    struct pack_span span[2 * STRIPE_CHUNKS_MAX + 1];
+    struct scanning g;
+    size_t n = 0;
+
+    if (begin(&g, s) == 0) {
+        const bool wants_heavy = (s->fields & EVENT_TOP_BIT(sluice_v1_Event_id_tag)) != 0;
+        const struct stripe *t = s->stripe;
+
+        for (const struct stripe_chunk *c = t->chunk; c < t->chunk + t->chunks; c++)
+            if (wants_chunk(&g, c))
+                span[n++] =
+                    (struct pack_span){ c->light.offset,
+                                        c->light.bytes + (wants_heavy ? c->heavy.bytes : 0) };
+        if (n > 0 && (s->fields & EVENT_ENRICHMENT) != 0)
+            span[n++] = (struct pack_span){ t->arrivals.offset, t->arrivals.bytes };
+    }
+    if (n > 0)
+        sealed_stripe_announce(&s->input.of_pack, span, n);
+    end(&g);
+}
+
+void scan_clear(struct scan *s, bool all)
+{
+    stripe_input_close(&s->input);
+    unpacked_put(s->directory);
+    if (s->part != NULL)
+        parts_put_one(s->part);
+    s->directory = NULL;
+    s->part = NULL;
+    if (all || s->is_short) {
+        scan_free_columns(s);
+        free_rows(s);
+        buffer_fini(&s->kept);
+    }
+    s->is_short = s->is_cut = false;
+}
+
+void scan_free_columns(struct scan *s)
+{
+    stripe_reader_close(s->reader);
+    verdicts_close(s->verdicts);
+    buffer_fini(&s->event);
+    free(s->vectors);
+    s->vectors = NULL;
+    free(s->spare);
+    free(s->by_place);
+    free(s->score);
+    s->reader = NULL;
+    s->verdicts = NULL;
+    s->spare = NULL;
+    s->by_place = NULL;
+    s->score = NULL;
+    s->room = 0;
+}

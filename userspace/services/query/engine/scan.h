@@ -1,0 +1,130 @@
+/*
+ * scan.h - selects the rows of one stripe that a query wants, and decodes the columns that its
+ * reader needs (docs/design/columns.md#the-engine).
+ *
+ * A row is plain if it fits into struct event_vectors. Other rows are restored whole, and judged by
+ * the same code as an event from the log.
+ *
+ * Thread:  one owner. scan_run() may be a task of the pool, unless the stripe is in the bucket.
+ * Memory:  34 bytes for each event of the stripe, and its loaded columns. It is kept for the next.
+ * Errors:  as stripe.h.
+ */
+#ifndef SLUICE_STORE_QUERY_SCAN_H
+#define SLUICE_STORE_QUERY_SCAN_H
+
+#include "query/engine/stripes.h"
+
+enum {
+    ROW_IS_PLAIN = 1,
+    ROW_HAS_TRADE_ID = 2, /* so a cancel or correction may name it */
+    ROW_MATCHES = 4,      /* with neither of these two, the query's match() has to be asked */
+    ROW_MATCHES_NOT = 8,
+};
+
+struct scan_row {
+    uint64_t time_ns;
+    uint16_t place, symbol, row;
+    uint8_t chunk, flags;
+};
+
+enum scan_order { SCAN_BY_SYMBOL, SCAN_OLDEST_FIRST, SCAN_NEWEST_FIRST };
+
+struct scan_wish {
+    const struct query *query;
+    uint64_t from_ns, to_ns; /* in place of the query's */
+    uint32_t fields;         /* the reader's, as of event_vectors.h */
+    enum scan_order order;
+    /* Rows that fail the pattern are left out, unless they have one of these flags. */
+    uint8_t keeps_unmatched;
+};
+
+enum scan_message { SCAN_EVENT, SCAN_TRADE, SCAN_QUOTE, SCAN_MESSAGES };
+
+struct scan {
+    struct part *part; /* it is one of its users */
+    struct scan_wish wish;
+    struct stripe_input input;
+    int error;
+
+    /* The result. */
+    const struct stripe *stripe;
+    struct scan_row *row;
+    uint32_t rows, unmatched;                              /* the latter were left out */
+    uint32_t fields;                                       /* that plain rows have */
+    const struct stripe_vector *vector[STRIPE_CHUNKS_MAX]; /* of the chunks that have such rows */
+    uint8_t column[SCAN_MESSAGES][EVENT_NUMBERS];          /* of the known fields, by number */
+    uint8_t *score;                                        /* by place, with EVENT_ENRICHMENT */
+    const struct scan_row *given; /* the last row that its reader has dealt with */
+    /* After scan_shorten(): its rows are restored, and more of them follow if it is cut. */
+    bool is_short, is_cut;
+
+    /* Its own. */
+    struct unpacked *directory;
+    struct stripe_reader *reader;
+    struct scan_row *spare;
+    uint16_t *by_place;
+    uint32_t room;
+    struct verdicts *verdicts;
+    struct buffer event, kept;
+    struct scan_vectors *vectors;
+    struct scan *next; /* these two: for scans.c */
+    bool is_ahead;
+};
+
+/* These three are for scans.c. A scan begins as zeros, and gets a part, a wish and an input. */
+void scan_run(struct scan *s);
+/* For a stripe in the bucket: reads its directory, and begins the downloads of the wanted chunks.
+ * scan_run() meets any error again. */
+void scan_announce(struct scan *s);
+/* Forgets the stripe. With `all`, it also frees the memory that it would use again. */
+void scan_clear(struct scan *s, bool all);
+
+/* Frees all but its rows and its directory. */
+void scan_free_columns(struct scan *s);
+
+/* --- scan_read.c: the rows of a scan that has run --------------------------------------------- */
+
+static inline struct query_place scan_place(const struct scan *s, const struct scan_row *row)
+{
+    const struct stripe_record *r = stripe_record_at(s->stripe, row->place);
+
+    return (struct query_place){ s->stripe->first + (uint64_t)(r - s->stripe->record),
+                                 row->place - r->first_place, r->term >> CLUSTER_EPOCH_SHIFT };
+}
+
+/* The column of a plain row's field. */
+static inline const struct stripe_vector *scan_column(const struct scan *s, unsigned chunk,
+                                                      enum scan_message message, unsigned field)
+{
+    return &s->vector[chunk][s->column[message][field]];
+}
+
+/* Restores a row, which is borrowed until the next call. A plain one has only s->fields. */
+int scan_event(struct scan *s, const struct scan_row *row, struct event_out *ret);
+/* The same, and it asks the query's match() if the row does not know. Returns 1, 0 if it does not
+ * match, or an error. */
+int scan_event_matches(struct scan *s, const struct scan_row *row, struct event_out *ret);
+
+/* Gives the rows that match to the reader's each() or vectors(), up to its limit. Returns as each(). */
+int scan_give(struct scan *s, const struct scan_row *row, uint32_t n, struct query_reader *to);
+
+/* Keeps only the restored events of the rows from `first` on, up to about so many bytes, and frees
+ * the columns. It is for a query that has many stripes open at once. */
+int scan_shorten(struct scan *s, uint32_t first, size_t bytes);
+
+/* Memory for the vectors of one call. */
+struct scan_vectors {
+    struct event_vectors out;
+    uint64_t number[EVENT_NUMBERS + 4][EVENT_VECTOR_ROWS];
+    const uint8_t *text[8][EVENT_VECTOR_ROWS];
+};
+
+/* Fills ret->out with these fields of 1 to EVENT_VECTOR_ROWS plain rows of one type. */
+void scan_vectors(const struct scan *s, const struct scan_row *row, uint32_t n, uint32_t fields,
+                  struct scan_vectors *ret);
+
+/* The wire type of a field of plain rows, or SCAN_NO_KIND if they have no column for it. */
+#define SCAN_NO_KIND 6u
+unsigned scan_kind(enum scan_message message, unsigned field);
+
+#endif

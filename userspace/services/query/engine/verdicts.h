@@ -1,0 +1,22 @@
+/*
+ * verdicts.h - holds a query's pattern against the plain rows of a scan. It asks the pattern once
+ * for each combination of the values that the pattern reads, and remembers the verdict. So it needs
+ * no comparisons of its own, and a filter on a size costs a look-up for each row.
+ *
+ * Thread:  that of the scan.
+ * Memory:  about 350 KiB.
+ */
+#ifndef SLUICE_STORE_QUERY_VERDICTS_H
+#define SLUICE_STORE_QUERY_VERDICTS_H
+
+#include "query/engine/scan.h"
+
+/* The fields that the query's pattern reads, or 0 if only the query's own thread can ask it. */
+uint32_t verdicts_fields(const struct query *q);
+
+/* Gives each plain row of one chunk ROW_MATCHES or ROW_MATCHES_NOT. Those fields are loaded. A scan
+ * uses the same pattern until it frees s->verdicts. */
+int verdicts_judge(struct scan *s, struct scan_row *row, uint32_t n);
+void verdicts_close(struct verdicts *v); /* safe on NULL */
+
+#endif

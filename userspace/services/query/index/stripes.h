@@ -1,0 +1,43 @@
+/*
+ * stripes.h - the events of a sealed segment as stripes (cluster/columns/stripe.h), in the last two
+ * sections of its index file. Indexes in memory and those of release 0.8 have none.
+ *
+ * Thread:  any. Threads may share a source.
+ * Memory:  about 10 MiB while they are written or verified.
+ * Errors:  -EILSEQ: the index is damaged, or the segment is not the one that it describes.
+ */
+#ifndef SLUICE_STORE_INDEX_STRIPES_H
+#define SLUICE_STORE_INDEX_STRIPES_H
+
+#include "base/file.h"
+#include "cluster/columns/stripe.h"
+#include "cluster/read/sealed.h"
+#include "query/index/index.h"
+
+static inline bool index_has_stripes(const struct index_header *h)
+{
+    return h->section[SECTION_STRIPE_ROWS].pages > 0;
+}
+
+/* Appends the stripes to a file that has all pages of the header, and then updates the header. */
+int index_append_stripes(int dir, const struct sealed_segment *s, struct index_header header,
+                         int file, struct file_pace *pace);
+/* The header as it was before that. */
+struct index_header index_without_stripes(struct index_header header);
+/* Do the stripes give back the segment's records, apart from the events' keys? */
+int index_verify_stripes(int dir, const struct sealed_segment *s, const struct index *x);
+
+/* The stripe with this number. The next one begins at its `next`, until the index ends there. */
+int index_get_stripe(const struct index *x, struct index_cache *cache, uint32_t number,
+                     struct index_stripe *ret);
+
+/* It borrows the index, and must not move. */
+struct index_stripe_source {
+    struct byte_source source;
+    const struct index *index;
+    uint64_t offset;
+};
+void index_stripe_source_init(struct index_stripe_source *s, const struct index *x,
+                              const struct index_stripe *stripe);
+
+#endif
