@@ -9,6 +9,9 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/job/budget.h"
+
+#define LEAN_FRAMES 8u /* are kept near the memory limit, with only one stripe */
 
 /* --- directories ------------------------------------------------------------------------------ */
 
@@ -92,14 +95,14 @@ static void trim_frames(struct pack_cache *c, unsigned keep)
     }
 }
 
-static void trim_stripes(struct pack_cache *c)
+static void trim_stripes(struct pack_cache *c, size_t bytes_max)
 {
     size_t kept = 0;
 
     for (struct cached_frame *f = c->frames; f != NULL; f = f->next) {
         const size_t bytes = unpacker_stripe_bytes(f->unpacker);
 
-        if (kept > 0 && kept + bytes > c->stripe_bytes_max)
+        if (kept > 0 && kept + bytes > bytes_max)
             unpacker_free_stripe(f->unpacker);
         else
             kept += bytes;
@@ -127,7 +130,7 @@ static void pass_stripe(struct pack_cache *c, const struct pack *p, const struct
         kept += bytes;
     }
     if (oldest != NULL && unpacker_stripe_bytes(u) == 0 &&
-        kept + unpacker_stripe_bytes(oldest) > c->stripe_bytes_max)
+        kept + unpacker_stripe_bytes(oldest) * 3 / 2 > c->stripe_bytes_max) /* sizes differ */
         unpacker_swap_stripes(u, oldest);
 }
 
@@ -168,12 +171,14 @@ struct cached_frame *pack_cache_take_frame(struct pack_cache *c, uint64_t id, co
 
 void pack_cache_give_frame(struct pack_cache *c, struct cached_frame *f)
 {
+    const bool is_lean = c->frames_max > LEAN_FRAMES && budget_is_spent(c->stripe_bytes_max);
+
     assert(f->unpacker != NULL);
     pthread_mutex_lock(&c->lock);
     f->next = c->frames;
     c->frames = f;
-    trim_frames(c, c->frames_max);
-    trim_stripes(c);
+    trim_frames(c, is_lean ? LEAN_FRAMES : c->frames_max);
+    trim_stripes(c, is_lean ? 0 : c->stripe_bytes_max);
     pthread_mutex_unlock(&c->lock);
 }
 

@@ -16,9 +16,10 @@
 
 _Static_assert(TIERS_ERROR_BYTES == PACK_ERROR_BYTES, "the same sentences");
 
+/* Subscribers at different positions take turns, so each one needs its frame to stay. */
 static struct pack_cache readers = { .lock = PTHREAD_MUTEX_INITIALIZER,
                                      .packs_max = 16,
-                                     .frames_max = 8,
+                                     .frames_max = 20,
                                      .stripe_bytes_max = 16u << 20 };
 
 const char *tiers_strerror(int e)

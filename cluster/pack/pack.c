@@ -403,7 +403,7 @@ size_t unpacker_stripe_bytes(const struct unpacker *u)
 {
     const struct pack_loaded *l = &u->loaded;
 
-    return (l->reader != NULL ? stripe_reader_bytes(l->reader) : 0) +
+    return l->stored.room + (l->reader != NULL ? stripe_reader_bytes(l->reader) : 0) +
            (l->stripe != NULL ? l->stripe->memory_bytes : 0);
 }
 
@@ -417,19 +417,21 @@ void unpacker_swap_stripes(struct unpacker *a, struct unpacker *b)
 
 void unpacker_free_stripe(struct unpacker *u) { pack_loaded_fini(&u->loaded); }
 
-/* Decompresses the piece of f from u->stored. Returns 0, -EILSEQ or -ENOMEM. */
+static struct buffer *buffer_for(const struct pack_frame *f, struct unpacker *u)
+{
+    return pack_extent_is_stripe(&f->extent) ? &u->loaded.stored : &u->stored;
+}
+
+/* Decompresses the piece of f from buffer_for(). Returns 0, -EILSEQ or -ENOMEM. */
 static int decompress(const struct pack *p, const struct pack_frame *f, struct unpacker *u)
 {
-    int e;
+    size_t bytes;
 
-    if (!pack_extent_is_stripe(&f->extent))
-        return ZSTD_decompressDCtx(u->zstd, u->plain, sizeof u->plain, u->stored.data,
-                                   u->stored.bytes) == f->extent.plain_bytes
-                   ? 0
-                   : -EILSEQ;
-    e = pack_loaded_take(&u->loaded, p, pack_stripe_of(p, f->range.first), u->stored.data);
-    buffer_fini(&u->stored); /* a cache has many unpackers, and few stripes */
-    return e;
+    if (pack_extent_is_stripe(&f->extent))
+        return pack_loaded_take(&u->loaded, p, pack_stripe_of(p, f->range.first));
+    bytes =
+        ZSTD_decompressDCtx(u->zstd, u->plain, sizeof u->plain, u->stored.data, u->stored.bytes);
+    return bytes == f->extent.plain_bytes ? 0 : -EILSEQ;
 }
 
 static int not_decompressed(const struct byte_source *from, const struct pack_frame *f, int e,
@@ -464,7 +466,7 @@ static int read_frame(const struct pack *p, const struct byte_source *from,
                       const struct pack_record **ret, char *error)
 {
     if (!unpacker_has_stripe(u, p, f)) {
-        int e = pack_read_piece(p, from, &f->extent, &u->stored, error);
+        int e = pack_read_piece(p, from, &f->extent, buffer_for(f, u), error);
 
         if (e < 0)
             return e;
@@ -535,7 +537,7 @@ static int give_piece(struct checking *c, const struct byte_source *from,
         return unreadable(from, -ENOMEM, error);
     k->frame = *next;
     k->end = *next = pack_next_piece(c->pack, k->frame);
-    e = pack_read_piece(c->pack, from, &k->frame->extent, &k->unpacker->stored, error);
+    e = pack_read_piece(c->pack, from, &k->frame->extent, buffer_for(k->frame, k->unpacker), error);
     if (e == 0)
         pool_give(&c->queue);
     return e;

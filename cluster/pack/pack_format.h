@@ -137,11 +137,11 @@ struct pack_loaded {
     uint64_t serial, offset; /* of its pack, and in that */
     struct stripe *stripe;
     struct stripe_reader *reader;
+    struct buffer stored; /* only its memory is needed after the load */
 };
 
-/* Loads g from its decrypted bytes, which are not kept. Returns 0, -EILSEQ or -ENOMEM. */
-int pack_loaded_take(struct pack_loaded *l, const struct pack *p, const struct pack_stripe *g,
-                     const void *bytes);
+/* Loads g from its decrypted bytes in l->stored. Returns 0, -EILSEQ or -ENOMEM. */
+int pack_loaded_take(struct pack_loaded *l, const struct pack *p, const struct pack_stripe *g);
 bool pack_loaded_has(const struct pack_loaded *l, const struct pack *p, const struct pack_frame *f);
 /* pack_rebuild() of one of its frames. */
 bool pack_loaded_get(struct pack_loaded *l, const struct pack_frame *f, const uint8_t *hash_key,

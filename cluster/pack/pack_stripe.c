@@ -68,13 +68,14 @@ int pack_stripe_read(const struct pack *p, const struct byte_source *from,
 void pack_loaded_forget(struct pack_loaded *l)
 {
     stripe_close(l->stripe);
-    *l = (struct pack_loaded){ .reader = l->reader };
+    *l = (struct pack_loaded){ .reader = l->reader, .stored = l->stored };
 }
 
 void pack_loaded_fini(struct pack_loaded *l)
 {
     stripe_reader_close(l->reader);
     l->reader = NULL;
+    buffer_fini(&l->stored);
     pack_loaded_forget(l);
 }
 
@@ -83,10 +84,9 @@ bool pack_loaded_has(const struct pack_loaded *l, const struct pack *p, const st
     return l->serial == p->private->serial && l->offset == f->extent.offset;
 }
 
-int pack_loaded_take(struct pack_loaded *l, const struct pack *p, const struct pack_stripe *g,
-                     const void *bytes)
+int pack_loaded_take(struct pack_loaded *l, const struct pack *p, const struct pack_stripe *g)
 {
-    const struct byte_source from = byte_source_memory(bytes, g->extent.bytes, "a stripe");
+    const struct byte_source from = byte_source_memory(l->stored.data, l->stored.bytes, "a stripe");
     int e = l->reader == NULL ? stripe_reader_open(&l->reader) : 0;
 
     pack_loaded_forget(l);

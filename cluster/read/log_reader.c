@@ -309,6 +309,9 @@ static void reach(struct log_reader *r, struct way *w, uint64_t index, uint64_t 
         w->caching = caching;
     }
     r->ahead.file_bytes = w->segment.bytes;
+    /* In a pack, reading ahead hides no wait, and unpacks frames that may never be wanted. */
+    if (tiers_is_packed(w->file))
+        r->ahead.file_bytes = end;
     if (caching == DISK_STREAMED)
         r->ahead.file_bytes = MIN(end + STREAM_BYTES, w->segment.bytes);
 #ifndef PLANT_READER_CACHES_TAIL

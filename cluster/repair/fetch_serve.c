@@ -113,12 +113,12 @@ static int fetch_prepare(struct cluster *c)
     return f->reader == NULL ? log_reader_open_on(&f->reader, c->disk) : 0;
 }
 
-/* Borrows an entry, with its header in front of its payload, until the next call. A repair or a
- * failover gets what is on the disk now. Other requests may have to wait: -EINPROGRESS. */
+/* Borrows an entry, with its header in front of its payload, until the next call. A failover
+ * gets what is on the disk now. Other requests may have to wait: -EINPROGRESS. */
 static int fetch_read(struct cluster *c, const struct fetch_request *r, uint64_t index,
                       struct peer_entry *ret)
 {
-    int e = r->proves || r->recovers ? -ENOENT : readback_get(c, index, ret);
+    int e = r->recovers ? -ENOENT : readback_get(c, index, ret);
 
     if (e != -ENOENT)
         return e;

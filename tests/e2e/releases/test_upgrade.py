@@ -94,7 +94,7 @@ def test_the_finish_lifts_only_a_year_that_nobody_chose(chosen: str | None, late
 
 @needs_releases
 def test_stripes_are_written_only_after_the_finish() -> None:
-    """until then, all packs have version 1, and a node can go back; afterwards 0.8 refuses the log, and harms nothing"""
+    """until then, all packs have version 1, and a node can go back; afterwards 0.8 refuses the log harmlessly"""
     bucket, backup, old = pathlib.Path(WORK, "stripes-bucket"), os.path.join(WORK, "stripes-backup"), earlier("0.8")
     bucket.mkdir()
     node = Node("stripes", archive__url=str(bucket), archive__delay_s_max=1, log__pack_after_s=0)
