@@ -105,8 +105,8 @@ uint64_t live_query_next_epoch(const struct live_query *q, const struct record_s
 void live_query_take_lag(struct live_query *q, const struct record_source *log,
                          const struct answer_sink *sink);
 
-/* Passes one slice to the sink, whose event() or bar() returns 1 when it is full. stop becomes true when
- * nobody waits any more. */
+/* Passes one slice to the sink, whose event() or bar() returns 1 when it is full. stop becomes
+ * true when nobody waits any more. */
 void live_query_slice(struct live_query *q, const struct record_source *log, struct parts *parts,
                       const _Atomic bool *stop, const struct answer_sink *sink);
 

@@ -453,7 +453,7 @@ int bars_answer(struct parts *p, const struct query *q, const struct bars_wanted
     struct bars *a = has_begun ? *wanted->state : calloc(1, sizeof *a);
     int e;
 
-    *ret = has_begun ? a->notes : (struct query_result){ 0 };
+    *ret = a != NULL ? a->notes : (struct query_result){ 0 };
     error[0] = '\0';
     if (a == NULL)
         return -ENOMEM;

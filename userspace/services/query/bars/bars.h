@@ -37,7 +37,7 @@ struct bars_wanted {
 };
 
 /* q chooses the events, but not their type. The result of the first call has the warnings and cuts
- * of the whole answer. After an error, or if it ends late or full, some bars may have been given. */
+ * of the whole answer. Some bars may be given before an error, or before it ends late or full. */
 int bars_answer(struct parts *p, const struct query *q, const struct bars_wanted *wanted,
                 struct query_result *ret, char error[BARS_ERROR_BYTES]);
 

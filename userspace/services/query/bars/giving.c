@@ -122,7 +122,7 @@ static int give(struct giving *g, const struct bars_wanted *wanted, const struct
 }
 
 /* The next moment after a filled period that may lead to a note: only a bound's period has one.
- * But a limit that is soon reached has to be counted, and a day's bar may begin after its events. */
+ * But a low limit has to be counted, and a day's bar may begin after its events. */
 static uint64_t next_noted_ns(const struct giving *g, uint64_t until_ns)
 {
     const uint64_t limit = g->making->request->limit;

@@ -46,7 +46,7 @@ static inline bool giving_is_at_limit(const struct giving *g)
     return g->given > 0 && g->given == g->making->request->limit;
 }
 
-/* For bars that are not made yet, of events in [from_ns, to_ns): notes each cut that they may have. */
+/* Notes each cut that the bars of events in [from_ns, to_ns) may have, before they are made. */
 void giving_presume_cuts(const struct making *m, uint64_t from_ns, uint64_t to_ns);
 /* Does a bound of the range lie within a period? */
 bool giving_may_cut(const struct making *m);
