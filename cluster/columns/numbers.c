@@ -181,26 +181,53 @@ struct numbers numbers_begin(struct stripe_cursor *c)
     return head;
 }
 
-static void get_codes(const uint8_t *from, uint32_t n, unsigned width, uint64_t *ret)
+/* Eight codes fill whole bytes, so with a constant width all their offsets and shifts are constant. */
+__attribute__((always_inline)) static inline void get_codes_of(unsigned width, const uint8_t *from,
+                                                               uint32_t n, uint64_t *ret)
 {
-    const uint64_t mask = mask_of(width);
+    for (const uint64_t *const end = ret + n; ret < end; ret += 8, from += width) {
+#pragma GCC unroll 8
+        for (unsigned i = 0; i < 8; i++) {
+            uint64_t word;
 
-#pragma GCC unroll 4
-    for (size_t i = 0, bit = 0; i < n; i++, bit += width) {
-        uint64_t word;
-
-        memcpy(&word, from + bit / 8, sizeof word);
-        ret[i] = word >> bit % 8 & mask;
+            memcpy(&word, from + i * width / 8, sizeof word);
+            ret[i] = word >> i * width % 8 & mask_of(width);
+        }
     }
 }
 
-/* Turns the codes into numbers. False if one is out of range. */
-__attribute__((always_inline)) static inline bool get_numbers(enum form form, struct numbers head,
+#define WIDTH(w)                                                                                   \
+    case w:                                                                                        \
+        get_codes_of(w, from, n & ~7u, ret);                                                       \
+        first = n & ~7u;                                                                           \
+        break;
+#define WIDTHS(w) WIDTH(w) WIDTH(w + 1) WIDTH(w + 2) WIDTH(w + 3) WIDTH(w + 4) WIDTH(w + 5)
+
+static void get_codes(const uint8_t *from, uint32_t n, unsigned width, uint64_t *ret)
+{
+    size_t first = 0;
+
+    switch (width) {
+        /* clang-format off */
+        WIDTHS(0) WIDTHS(6) WIDTHS(12) WIDTHS(18) WIDTHS(24) WIDTHS(30) WIDTHS(36)
+        /* clang-format on */
+    }
+    for (size_t i = first, bit = i * width; i < n; i++, bit += width) {
+        uint64_t word;
+
+        memcpy(&word, from + bit / 8, sizeof word);
+        ret[i] = word >> bit % 8 & mask_of(width);
+    }
+}
+
+/* Turns the codes into numbers. One that is out of range becomes the highest, which costs less than
+ * a check, and only a forged stripe has one. */
+__attribute__((always_inline)) static inline void get_numbers(enum form form, struct numbers head,
                                                               uint32_t n, uint64_t *code)
 {
-    uint64_t x = 0, x_max = 0;
+    uint64_t x = 0;
 
-#pragma GCC unroll 4
+#pragma GCC unroll 8
     for (uint32_t i = 0; i < n; i++) {
         if (form == FORM_PLAIN) {
             x = code[i];
@@ -210,10 +237,8 @@ __attribute__((always_inline)) static inline bool get_numbers(enum form form, st
             x += code[i];
             x = MIN(x, x - head.range - 1); /* the second one wraps if x is in range */
         }
-        x_max = MAX(x_max, x);
-        code[i] = head.lowest + head.unit * x;
+        code[i] = head.lowest + head.unit * MIN(x, head.range);
     }
-    return x_max <= head.range;
 }
 
 void numbers_unpack(struct stripe_cursor *c, const struct numbers *head, uint32_t n, uint64_t *ret)
@@ -231,7 +256,10 @@ void numbers_unpack(struct stripe_cursor *c, const struct numbers *head, uint32_
         row += stripe_take(c, n - 1 - row);
         ret[row] |= stripe_take(c, UINT64_MAX) << width;
     }
-    c->is_bad |= !(form == FORM_PLAIN          ? get_numbers(FORM_PLAIN, *head, n, ret)
-                   : form == FORM_SIGNED_STEPS ? get_numbers(FORM_SIGNED_STEPS, *head, n, ret)
-                                               : get_numbers(FORM_RISING_STEPS, *head, n, ret));
+    if (form == FORM_PLAIN)
+        get_numbers(FORM_PLAIN, *head, n, ret);
+    else if (form == FORM_SIGNED_STEPS)
+        get_numbers(FORM_SIGNED_STEPS, *head, n, ret);
+    else
+        get_numbers(FORM_RISING_STEPS, *head, n, ret);
 }

@@ -28,7 +28,7 @@ struct numbers {
 
 /* Reads the beginning. */
 struct numbers numbers_begin(struct stripe_cursor *c);
-/* Reads the rest if the unit is not 0, and checks that all are within their range. 8 bytes after
+/* Reads the rest if the unit is not 0, with numbers from lowest to highest. 8 bytes after
  * the cursor's end are readable. */
 void numbers_unpack(struct stripe_cursor *c, const struct numbers *head, uint32_t n, uint64_t *ret);
 

@@ -159,11 +159,14 @@ void stripe_reader_close(struct stripe_reader *r); /* safe on NULL */
 int stripe_reader_begin(struct stripe_reader *r, const struct stripe *s);
 size_t stripe_reader_bytes(const struct stripe_reader *r);
 
-/* Decodes the chunk's columns of these fields, and the columns in front of STRIPE_FIELDS, unless
- * they are loaded already. STRIPE_WHOLE and the times of arrival come only with EVENT_ALL_FIELDS and
+/* Beside a set of fields. EVENT_ENRICHMENT includes it. */
+#define STRIPE_WITH_PLACES (1ull << 32)
+
+/* Decodes the chunk's times, layouts and flags, and the columns of these fields, unless they are
+ * loaded already. STRIPE_WHOLE comes only with EVENT_ALL_FIELDS, and the times of arrival with
  * EVENT_ENRICHMENT. The places, layouts and times of a loaded chunk are within their limits. */
 int stripe_load(struct stripe_reader *r, const struct byte_source *from, uint32_t chunk,
-                uint32_t fields);
+                uint64_t fields);
 /* The vectors of a loaded chunk, by the number of their column. */
 const struct stripe_vector *stripe_vectors(const struct stripe_reader *r, uint32_t chunk);
 /* block_desc.receive_delta_ns, after a load with EVENT_ENRICHMENT. */

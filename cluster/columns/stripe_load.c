@@ -92,6 +92,7 @@ int stripe_reader_begin(struct stripe_reader *r, const struct stripe *s)
 {
     r->stripe = s;
     r->slab = NULL;
+    r->light_of = NULL;
     r->receive_delta = NULL;
     r->rest = NULL;
     r->row = NULL;
@@ -249,20 +250,23 @@ static int load_column(struct loading *l, unsigned column, struct stripe_cursor 
     return e;
 }
 
-static bool is_wanted(const struct stripe *s, unsigned column, uint32_t fields)
+static bool is_wanted(const struct stripe *s, unsigned column, uint64_t fields)
 {
     if (column == STRIPE_WHOLE)
         return (fields & EVENT_ALL_FIELDS) == EVENT_ALL_FIELDS;
+    if (column == STRIPE_PLACE)
+        return (fields & (STRIPE_WITH_PLACES | EVENT_ENRICHMENT)) != 0;
     return column < STRIPE_FIELDS || (s->column[column].bit & fields) != 0;
 }
 
-static int load_columns(struct loading *l, struct stripe_vector *vector, uint32_t fields)
+static int load_columns(struct loading *l, struct stripe_vector *vector, uint64_t fields)
 {
     struct stripe_reader *r = l->reader;
     const struct stripe *s = r->stripe;
-    int e = read_piece(l->from, l->chunk->light, &r->light);
+    int e = r->light_of != l->chunk ? read_piece(l->from, l->chunk->light, &r->light) : 0;
     struct stripe_cursor c = { .left = wire_init(r->light.data, r->light.bytes) };
 
+    r->light_of = e == 0 ? l->chunk : NULL;
     while (e == 0 && wire_left(&c.left) > 0) {
         const unsigned column = (unsigned)stripe_take(&c, s->columns - 1);
         const size_t bytes = stripe_take(&c, UINT32_MAX);
@@ -307,7 +311,7 @@ static int load_arrivals(struct stripe_reader *r, const struct byte_source *from
 }
 
 int stripe_load(struct stripe_reader *r, const struct byte_source *from, uint32_t chunk,
-                uint32_t fields)
+                uint64_t fields)
 {
     const struct stripe *s = r->stripe;
     struct stripe_vector **vector = &r->vector[chunk];

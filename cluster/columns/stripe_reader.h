@@ -25,6 +25,7 @@ struct stripe_reader {
     struct slab *slabs, *slab; /* all, and the one that is being filled */
     size_t slabs_bytes;
     struct buffer light, heavy;
+    const struct stripe_chunk *light_of; /* whose piece that is; NULL: none */
     ZSTD_DCtx *zstd;
 };
 

@@ -82,6 +82,8 @@ int64_t feeds_get(struct making *m, uint32_t symbol, uint32_t source)
         return -E2BIG;
     if (!ALLOC_GROW(f->at, f->room, known + 1))
         return -ENOMEM;
+    if (symbol < known && f->at[symbol].symbol == symbol && f->at[symbol].source == source)
+        return symbol; /* as long as there is one source */
     number = names_get_hinted(&f->keys, &f->hint, 0, key, sizeof key);
     if (number != known)
         return number;

@@ -55,6 +55,7 @@ struct stale_minute {
     uint64_t minute, symbol;
 };
 
+#define MAKING_SUCCESSORS  8192u
 #define MAKING_ERROR_BYTES YAML_ERROR_BYTES
 
 struct making {
@@ -84,7 +85,8 @@ struct making {
 
     struct names names; /* sources and venues */
     uint32_t symbol_hint, source_hint, venue_hint;
-    struct period period; /* the one that was found last */
+    uint32_t successor[MAKING_SUCCESSORS]; /* hints: the symbol that followed each one last */
+    struct period period;                  /* the one that was found last */
     const struct calendar *period_calendar;
     struct periods_cursor cursor;
     struct dated_range range; /* making_range() of that calendar */

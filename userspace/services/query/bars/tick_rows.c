@@ -52,7 +52,8 @@ static void use_chunk(struct folding *f, unsigned chunk)
     f->varying = 0;
     f->source = *scan_column(f->scan, chunk, SCAN_EVENT, sluice_v1_Event_source_tag);
     for (unsigned i = 0; i < DETAIL_FIELDS; i++)
-        f->field[i] = *scan_column(f->scan, chunk, message, i);
+        f->field[i] = *scan_column(f->scan, chunk, message,
+                                   (f->scan->fields & EVENT_DETAIL_BIT(i)) != 0 ? i : 0);
     for (unsigned i = 0; i <= TEXTS; i++) {
         const struct stripe_vector *v = i < TEXTS ? &f->field[f->text_field[i]] : &f->source;
 
@@ -85,9 +86,14 @@ static int begin_stretch(struct folding *f, const struct scan_row *row)
     const struct stripe_symbol *name = &f->scan->stripe->symbol[row->symbol];
     const struct wire source = stripe_text(&f->source, row->row);
     struct detail *d = &f->detail;
-    const int e = making_names(f->making, source.at, MIN(wire_left(&source), INDEX_SOURCE_BYTES),
-                               name->text, name->bytes, d);
+    const uint32_t before = d->symbol;
+    int e;
 
+    /* Each stripe has about the same symbols in the same order. */
+    f->making->symbol_hint = f->making->successor[before % MAKING_SUCCESSORS];
+    e = making_names(f->making, source.at, MIN(wire_left(&source), INDEX_SOURCE_BYTES), name->text,
+                     name->bytes, d);
+    f->making->successor[before % MAKING_SUCCESSORS] = d->symbol;
     for (unsigned i = 0; i < TEXTS; i++) {
         const struct wire text = stripe_text(&f->field[f->text_field[i]], row->row);
 
@@ -135,28 +141,24 @@ static struct period period_around(const struct making *m, uint64_t ns)
     return p;
 }
 
-__attribute__((always_inline)) static inline void sum_up(const struct folding *f, struct sum *s,
-                                                         struct bar *b, const struct scan_row *row,
-                                                         __int128 price, bool is_quote)
+/* Copies of some vectors, which the compiler can keep in registers. */
+struct summed {
+    struct stripe_vector size, size_scale, sequence;
+};
+
+__attribute__((always_inline)) static inline void sum_up(struct sum *s, const struct summed *v,
+                                                         const struct scan_row *row, __int128 price)
 {
-    const uint64_t sequence = number(f, is_quote ? QUOTE(sequence) : TRADE(sequence), row);
-    const uint64_t ns = row->time_ns;
+    const uint64_t ns = row->time_ns, sequence = stripe_value(&v->sequence, row->row);
 
     if (__builtin_expect(ns <= s->open.ns, 0) && (ns < s->open.ns || sequence < s->open.sequence))
         s->open.price = price, s->open.ns = ns, s->open.sequence = sequence;
-    if (ns > s->close.ns || (ns == s->close.ns && sequence >= s->close.sequence))
+    if (__builtin_expect(ns > s->close.ns, 1) ||
+        (ns == s->close.ns && sequence >= s->close.sequence))
         s->close.price = price, s->close.ns = ns, s->close.sequence = sequence;
     s->high = MAX(s->high, price);
     s->low = MIN(s->low, price);
     s->ticks++;
-    if (is_quote)
-        return;
-    const uint64_t size = number(f, TRADE(size), row);
-    const unsigned scale = (unsigned)number(f, TRADE(size_scale), row);
-
-    decimal_add(&b->volume, size, scale);
-    if (f->making->set.has_turnover)
-        turnover_add(bar_turnover(&f->making->set, b), price, size, scale);
 }
 
 /* Adds the rows from *at on that have the period of the first one, and moves *at past them. */
@@ -164,8 +166,12 @@ __attribute__((always_inline)) static inline int
 add_period(struct folding *f, const struct scan_row **at, const struct scan_row *end, bool is_quote)
 {
     struct making *m = f->making;
+    const struct summed v = { .size = f->field[TRADE(size)],
+                              .size_scale = f->field[TRADE(size_scale)],
+                              .sequence = f->field[is_quote ? QUOTE(sequence) : TRADE(sequence)] };
     const struct scan_row *row = (*at)++;
     struct bar_price first = { .ns = row->time_ns, .source = f->detail.source, .venue = f->venue };
+    struct decimal_sum volume = { 0, 0 };
     struct bar *b;
     int e;
 
@@ -175,20 +181,30 @@ add_period(struct folding *f, const struct scan_row **at, const struct scan_row 
         return e;
     if (b->currency != f->currency && (e = making_currency(m, b, f->currency)) < 0)
         return e;
-    first.sequence = number(f, is_quote ? QUOTE(sequence) : TRADE(sequence), row);
+    first.sequence = stripe_value(&v.sequence, row->row);
     const struct period p = period_around(m, first.ns);
+    struct turnover *const turnover =
+        !is_quote && m->set.has_turnover ? bar_turnover(&m->set, b) : NULL;
     struct sum s = { first, first, first.price, first.price, 0 };
 
     for (; row < end && row->time_ns - p.from_ns < p.until_ns - p.from_ns; row++) {
+        const uint64_t size = is_quote ? 0 : stripe_value(&v.size, row->row);
+        const unsigned scale = is_quote ? 0 : (unsigned)stripe_value(&v.size_scale, row->row);
         __int128 price;
 
-        if (price_of(f, row, is_quote, &price))
-            sum_up(f, &s, b, row, price, is_quote);
+        if (!price_of(f, row, is_quote, &price))
+            continue;
+        sum_up(&s, &v, row, price);
+        if (!is_quote)
+            decimal_add(&volume, size, scale);
+        if (turnover != NULL)
+            turnover_add(turnover, price, size, scale);
     }
     assert(row >= *at);
     *at = row;
     m->result->events += is_quote || !b->is_outside ? s.ticks : 0;
     b->trades += s.ticks;
+    decimal_join(&b->volume, &volume);
     bar_add_high_low(b, s.high, s.low);
     return bar_add_open_close(&m->set, b, s.open, s.close);
 }
@@ -271,13 +287,21 @@ int tick_rows_add(struct adding *a, struct making *m, const struct part_list *st
     const bool is_of_quotes = m->query.type[0] == sluice_v1_EventType_QUOTE;
     struct folding f = { a, m, .is_of_quotes = is_of_quotes,
                          .text_field = is_of_quotes ? quote_texts : trade_texts };
-    struct scan_wish w = { m->run.query,   from_ns,
-                           to_ns,          EVENT_TOP_BIT(sluice_v1_Event_source_tag),
-                           SCAN_BY_SYMBOL, m->changes.n > 0 ? ROW_HAS_TRADE_ID : 0 };
+    struct scan_wish w = { m->run.query,
+                           from_ns,
+                           to_ns,
+                           EVENT_TOP_BIT(sluice_v1_Event_source_tag),
+                           SCAN_BY_SYMBOL,
+                           m->changes.n > 0 ? ROW_HAS_TRADE_ID : 0,
+                           .needs_places = m->changes.n > 0 };
 
     for (unsigned i = 0; i < TEXTS; i++)
         w.fields |= EVENT_DETAIL_BIT(f.text_field[i]);
     for (size_t i = 0; i < (is_of_quotes ? sizeof quote_numbers : sizeof trade_numbers); i++)
         w.fields |= EVENT_DETAIL_BIT((is_of_quotes ? quote_numbers : trade_numbers)[i]);
+    if (m->request->bar_price == sluice_v1_QueryRequest_Price_BID)
+        w.fields &= ~(EVENT_DETAIL_BIT(QUOTE(ask_price)) | EVENT_DETAIL_BIT(QUOTE(ask_size)));
+    if (m->request->bar_price == sluice_v1_QueryRequest_Price_ASK)
+        w.fields &= ~(EVENT_DETAIL_BIT(QUOTE(bid_price)) | EVENT_DETAIL_BIT(QUOTE(bid_size)));
     return scans_visit(&m->run, stripes, &w, add_scan, &f);
 }

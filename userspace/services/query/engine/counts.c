@@ -151,8 +151,8 @@ static int count_stripes(void *arg, const struct part_list *stripes, uint64_t fr
 
     return scans_visit(
         &c->run, stripes,
-        &(struct scan_wish){ c->run.query, from_ns, to_ns, fields, SCAN_BY_SYMBOL, 0 }, count_scan,
-        c);
+        &(struct scan_wish){ c->run.query, from_ns, to_ns, fields, .order = SCAN_BY_SYMBOL },
+        count_scan, c);
 }
 
 /* --- a part ----------------------------------------------------------------------------------- */

@@ -274,6 +274,15 @@ static bool are_rare(struct merge *m, struct part *part)
     return ret;
 }
 
+/* Will a whole answer for many symbols look at many events of this part, if their times are even? */
+static bool is_surely_long(const struct merge *m, const struct part *part)
+{
+    const uint64_t wanted_ns = MIN(m->to_ns - 1, part->time_max) - MAX(m->from_ns, part->time_min);
+
+    return m->to->scans != NULL && m->to->limit == 0 && !names_few(m->query) &&
+           part->events / INDEXED_EVENTS > (part->time_max - part->time_min) / MAX(wanted_ns, 1);
+}
+
 /* Lets a part give way to its segments, stripes or frames, or else opens its index. */
 static int divide_part(struct merge *m, const struct stream *whole)
 {
@@ -282,6 +291,7 @@ static int divide_part(struct merge *m, const struct stream *whole)
     struct part_list smaller = { 0 };
     int e = 0;
 
+    m->is_long |= is_surely_long(m, part);
     if (is_packed ||
         (m->is_long && part_has_file(part) && !(names_few(m->query) && are_rare(m, part)))) {
         if (run_leaves_out(&m->run, part) || run_excludes(&m->run, part))
@@ -310,7 +320,11 @@ static struct scan_wish wish_of(const struct merge *m)
                                m->newest_first ? SCAN_NEWEST_FIRST : SCAN_OLDEST_FIRST,
                                looked_max > 0 && looked_max <= SCAN_MAX_EXACT ? ROW_IS_PLAIN
                                : m->to->rows != NULL                          ? ROW_HAS_TRADE_ID
-                                                                              : 0 };
+                                                                              : 0,
+                               .needs_places = true,
+                               .vector_fields = m->to->vectors != NULL && m->query->types == 1
+                                                    ? m->to->fields
+                                                    : 0 };
 }
 
 /* Begins the scans of the stripes whose turn comes next. */

@@ -27,7 +27,9 @@ struct scanning {
     uint32_t withdrawals_n;
     const struct withdrawal **withdrawal; /* those that meet the stripe's records */
     uint8_t *is_watched;                  /* by symbol; NULL: all are */
+    unsigned type;                        /* of the current chunk */
     uint8_t layout_flags[STRIPE_LAYOUTS_MAX];
+    uint8_t flags[STRIPE_CHUNK_ROWS];
 };
 
 /* --- the directory ---------------------------------------------------------------------------- */
@@ -48,30 +50,14 @@ static bool is_known(const struct stripe_column *c)
            scan_kind(message, c->field) == c->kind && c->kind != SCAN_NO_KIND;
 }
 
-/* Finds the columns of the known fields, and the layouts that have no others. */
-static void read_layouts(struct scanning *g)
+static void find_columns(struct scan *s)
 {
-    struct scan *s = g->scan;
     const struct stripe *t = s->stripe;
 
     memset(s->column, STRIPE_ABSENT, sizeof s->column);
     for (unsigned c = STRIPE_FIELDS; c < t->columns; c++)
         if (is_known(&t->column[c]))
             s->column[message_of(t->column[c].detail)][t->column[c].field] = (uint8_t)c;
-    s->column[SCAN_EVENT][sluice_v1_Event_timestamp_ns_tag] = STRIPE_TIME;
-    for (uint32_t i = 0; i < t->layouts; i++) {
-        const struct stripe_layout *l = &t->layout[i];
-        const enum scan_message message = message_of(l->detail);
-        bool is_plain = (message == SCAN_TRADE || message == SCAN_QUOTE) &&
-                        (l->fields & EVENT_TOP_BIT(sluice_v1_Event_type_tag)) != 0;
-
-        for (unsigned k = 0; is_plain && k < l->steps; k++)
-            is_plain = l->step[k] < STRIPE_FIELDS || is_known(&t->column[l->step[k]]);
-        g->layout_flags[i] = is_plain ? ROW_IS_PLAIN : 0;
-        if (message == SCAN_TRADE &&
-            (l->fields & EVENT_DETAIL_BIT(sluice_v1_Trade_trade_id_tag)) != 0)
-            g->layout_flags[i] |= ROW_HAS_TRADE_ID;
-    }
 }
 
 /* A watch list is sorted like the stripe's symbols, so one pass over both finds those in common. */
@@ -160,6 +146,7 @@ static int begin(struct scanning *g, struct scan *s)
     g->scan = s;
     g->query = q;
     g->withdrawals_n = 0;
+    g->type = BLOCK_TYPES;
     g->withdrawal = NULL;
     g->is_watched = NULL;
     if (e < 0)
@@ -180,16 +167,70 @@ static void end(struct scanning *g)
 
 /* --- the rows of a chunk ---------------------------------------------------------------------- */
 
-/* Lists the rows of the wanted symbols, times and places. Returns their number. */
-static uint32_t list_rows(const struct scanning *g, uint8_t chunk, struct scan_row *ret)
+/* Fills g->layout_flags for the chunks of a type. */
+static void use_type(struct scanning *g, uint8_t type)
+{
+    const struct stripe *t = g->scan->stripe;
+    const unsigned detail = type == sluice_v1_EventType_TRADE   ? sluice_v1_Event_trade_tag
+                            : type == sluice_v1_EventType_QUOTE ? sluice_v1_Event_quote_tag
+                                                                : EVENT_NUMBERS;
+
+    g->type = type;
+    for (uint32_t i = 0; i < t->layouts; i++) {
+        const struct stripe_layout *l = &t->layout[i];
+        bool is_plain =
+            l->detail == detail && (l->fields & EVENT_TOP_BIT(sluice_v1_Event_type_tag)) != 0;
+        const bool has_id = l->detail == sluice_v1_Event_trade_tag &&
+                            (l->fields & EVENT_DETAIL_BIT(sluice_v1_Trade_trade_id_tag)) != 0;
+
+        for (unsigned k = 0; is_plain && k < l->steps; k++)
+            is_plain = l->step[k] < STRIPE_FIELDS || is_known(&t->column[l->step[k]]);
+        g->layout_flags[i] = (is_plain ? ROW_IS_PLAIN : 0) |
+                             (has_id || i == STRIPE_KEPT_WHOLE ? ROW_HAS_TRADE_ID : 0) |
+                             (g->query->match == NULL ? ROW_MATCHES : 0);
+    }
+}
+
+/* Fills g->flags from the layouts and the scales. Returns whether all rows are plain. */
+static bool mark_rows(struct scanning *g, uint8_t chunk)
 {
     const struct scan *s = g->scan;
+    const struct stripe_vector *layout = &s->vector[chunk][STRIPE_LAYOUT];
+    const bool of_trades = g->type == sluice_v1_EventType_TRADE;
+    const struct stripe_vector *scale[] = {
+        of_trades ? scan_column(s, chunk, SCAN_TRADE, sluice_v1_Trade_price_scale_tag)
+                  : scan_column(s, chunk, SCAN_QUOTE, sluice_v1_Quote_price_scale_tag),
+        of_trades ? scan_column(s, chunk, SCAN_TRADE, sluice_v1_Trade_size_scale_tag)
+                  : scan_column(s, chunk, SCAN_QUOTE, sluice_v1_Quote_size_scale_tag)
+    };
+    const uint32_t rows = s->stripe->chunk[chunk].rows;
+    uint8_t all = g->layout_flags[layout->value[0]];
+
+    if (layout->mask == 0)
+        memset(g->flags, all, rows);
+    for (uint32_t i = 0, n = layout->mask != 0 ? rows : 0; i < n; i++)
+        all &= g->flags[i] = g->layout_flags[layout->value[i]];
+    for (unsigned k = 0; k < 2; k++)
+        for (uint32_t i = 0; scale[k]->highest > DECIMAL_SCALE_MAX && i < rows; i++)
+            if (stripe_value(scale[k], i) > DECIMAL_SCALE_MAX)
+                all &= g->flags[i] &= (uint8_t)~ROW_IS_PLAIN;
+    return (all & ROW_IS_PLAIN) != 0;
+}
+
+/* Lists the rows of the wanted symbols, times and places that may match. Returns their number. */
+__attribute__((always_inline)) static inline uint32_t
+list_rows(struct scanning *g, uint8_t chunk, bool is_bounded, bool is_judged, struct scan_row *ret)
+{
+    struct scan *s = g->scan;
     const struct stripe_chunk *c = &s->stripe->chunk[chunk];
     const struct stripe_vector time = s->vector[chunk][STRIPE_TIME],
-                               place = s->vector[chunk][STRIPE_PLACE];
+                               place = s->vector[chunk][STRIPE_PLACE].value != NULL
+                                           ? s->vector[chunk][STRIPE_PLACE]
+                                           : s->vector[chunk][STRIPE_ABSENT];
     const uint64_t from_ns = s->wish.from_ns, width_ns = s->wish.to_ns - from_ns;
     const uint32_t first = first_place(g, c->type), places = g->place_end - first;
-    uint32_t n = 0;
+    const uint8_t keeps = s->wish.keeps_unmatched;
+    uint32_t n = 0, unmatched = 0;
 
     for (const struct stripe_run *run = c->run; run < c->run + c->runs; run++) {
         const uint16_t symbol = run->symbol;
@@ -197,57 +238,21 @@ static uint32_t list_rows(const struct scanning *g, uint8_t chunk, struct scan_r
         if (g->is_watched != NULL && !g->is_watched[symbol])
             continue;
         for (uint32_t i = run->first, end = i + run->rows; i < end; i++) {
+            const uint8_t flags = g->flags[i];
+
+            if (is_judged && (flags & (ROW_MATCHES_NOT | keeps)) == ROW_MATCHES_NOT) {
+                unmatched++;
+                continue;
+            }
             const uint64_t time_ns = stripe_value(&time, i);
             const uint32_t at = (uint32_t)stripe_value(&place, i);
 
-            ret[n] = (struct scan_row){ time_ns, (uint16_t)at, symbol, (uint16_t)i, chunk, 0 };
-            n += (time_ns - from_ns < width_ns) & (at - first < places);
+            ret[n] = (struct scan_row){ time_ns, (uint16_t)at, symbol, (uint16_t)i, chunk, flags };
+            n += !is_bounded || ((time_ns - from_ns < width_ns) & (at - first < places));
         }
     }
+    s->unmatched += unmatched;
     return n;
-}
-
-static bool has_scales(const struct scan *s, unsigned chunk, unsigned row,
-                       enum scan_message message)
-{
-    const bool is_trade = message == SCAN_TRADE;
-    const unsigned price =
-        is_trade ? sluice_v1_Trade_price_scale_tag : sluice_v1_Quote_price_scale_tag;
-    const unsigned size =
-        is_trade ? sluice_v1_Trade_size_scale_tag : sluice_v1_Quote_size_scale_tag;
-    const struct stripe_vector *a = scan_column(s, chunk, message, price);
-    const struct stripe_vector *b = scan_column(s, chunk, message, size);
-
-    if (row == STRIPE_CHUNK_ROWS) /* all of them */
-        return MAX(a->highest, b->highest) <= DECIMAL_SCALE_MAX;
-    return MAX(stripe_value(a, row), stripe_value(b, row)) <= DECIMAL_SCALE_MAX;
-}
-
-/* Sets the flags that follow from the layouts. Returns whether all rows are plain. */
-static bool mark_rows(const struct scanning *g, struct scan_row *row, uint32_t n)
-{
-    const struct scan *s = g->scan;
-    const uint8_t chunk = row->chunk, type = s->stripe->chunk[chunk].type;
-    const unsigned detail = type == sluice_v1_EventType_TRADE   ? sluice_v1_Event_trade_tag
-                            : type == sluice_v1_EventType_QUOTE ? sluice_v1_Event_quote_tag
-                                                                : 0;
-    const struct stripe_vector layout = s->vector[chunk][STRIPE_LAYOUT];
-    const uint8_t always = g->query->match == NULL ? ROW_MATCHES : 0;
-    const bool all_have_scales =
-        detail != 0 && has_scales(s, chunk, STRIPE_CHUNK_ROWS, message_of(detail));
-    uint8_t all = ROW_IS_PLAIN;
-
-    for (uint32_t i = 0; i < n; i++) {
-        const uint64_t l = stripe_value(&layout, row[i].row);
-        uint8_t flags = g->layout_flags[l] | always;
-
-        if (s->stripe->layout[l].detail != detail ||
-            (!all_have_scales &&
-             (detail == 0 || !has_scales(s, chunk, row[i].row, message_of(detail)))))
-            flags &= (uint8_t)~ROW_IS_PLAIN;
-        all &= row[i].flags = flags;
-    }
-    return all != 0;
 }
 
 static bool wants_source(const struct query *q, const uint8_t *text, size_t bytes)
@@ -317,48 +322,42 @@ static int keep_visible(const struct scanning *g, struct scan_row *row, uint32_t
     return kept;
 }
 
-static int keep_matching(struct scan *s, struct scan_row *row, uint32_t n)
-{
-    const uint8_t keeps = s->wish.keeps_unmatched;
-    const int e = verdicts_judge(s, row, n);
-    uint32_t kept = 0;
-
-    for (uint32_t i = 0; i < n; i++) {
-        if ((row[i].flags & ROW_MATCHES_NOT) == 0 || (row[i].flags & keeps) != 0)
-            row[kept++] = row[i];
-    }
-    s->unmatched += n - kept;
-    return e ?: (int)kept;
-}
-
 /* Loads in steps, so that a chunk without wanted rows costs only the columns that tell so. */
 static int scan_chunk(struct scanning *g, uint8_t chunk)
 {
     struct scan *s = g->scan;
-    const struct byte_source *from = s->input.source;
-    const uint8_t type = s->stripe->chunk[chunk].type;
-    const uint32_t filter =
+    const struct stripe_chunk *c = &s->stripe->chunk[chunk];
+    const bool has_all_places = first_place(g, c->type) == 0 && g->place_end == s->stripe->events;
+    const bool is_bounded =
+        !has_all_places || c->time_min < s->wish.from_ns || c->time_max >= s->wish.to_ns;
+    const uint64_t filter =
         g->pattern_fields | (g->query->sources > 0 || g->withdrawals_n > 0 ? SOURCE_BIT : 0) |
-        (type == sluice_v1_EventType_TRADE ? SCALE_BITS(Trade) : SCALE_BITS(Quote));
+        (c->type == sluice_v1_EventType_TRADE ? SCALE_BITS(Trade) : SCALE_BITS(Quote)) |
+        (s->wish.needs_places || !has_all_places || g->withdrawals_n > 0 ? STRIPE_WITH_PLACES : 0) |
+        (s->fields & EVENT_ENRICHMENT);
     struct scan_row *row = s->spare + s->rows;
-    int n = stripe_load(s->reader, from, chunk, filter);
+    int n = stripe_load(s->reader, s->input.source, chunk, filter);
 
     if (n < 0)
         return n;
     s->vector[chunk] = stripe_vectors(s->reader, chunk);
-    n = (int)list_rows(g, chunk, row);
-    const bool are_plain = n == 0 || mark_rows(g, row, (uint32_t)n);
+    if (c->type != g->type)
+        use_type(g, c->type);
+    const bool are_plain = mark_rows(g, chunk);
 
-    if (!are_plain)
-        n = stripe_load(s->reader, from, chunk, UINT32_MAX) ?: n;
-    if (n > 0)
-        n = keep_visible(g, row, (uint32_t)n, are_plain);
-    if (n > 0 && g->pattern_fields != 0)
-        n = keep_matching(s, row, (uint32_t)n);
-    if (n <= 0)
+    if (!are_plain && (n = stripe_load(s->reader, s->input.source, chunk, UINT32_MAX)) < 0)
         return n;
+    if (g->pattern_fields != 0 && (n = verdicts_judge(s, chunk, g->is_watched, g->flags)) < 0)
+        return n;
+    n = (int)(g->pattern_fields != 0 ? list_rows(g, chunk, true, true, row)
+              : is_bounded           ? list_rows(g, chunk, true, false, row)
+                                     : list_rows(g, chunk, false, false, row));
+    if (n == 0 || (n = keep_visible(g, row, (uint32_t)n, are_plain)) <= 0) {
+        s->vector[chunk] = NULL;
+        return n;
+    }
     s->rows += (uint32_t)n;
-    return stripe_load(s->reader, from, chunk, s->fields);
+    return stripe_load(s->reader, s->input.source, chunk, s->fields);
 }
 
 /* --- sorting ---------------------------------------------------------------------------------- */
@@ -423,6 +422,7 @@ static int sort_rows(struct scan *s)
 {
     const int e = s->rows > s->stripe->events / 64 ? sort_by_place(s) : 0;
 
+    assert(s->wish.needs_places);
     if (e < 0)
         return e;
     sort_by_time(s);
@@ -475,13 +475,16 @@ void scan_run(struct scan *s)
     int e = begin(&g, s) ?: make_room(s);
 
     s->rows = s->unmatched = 0;
+    memset(s->vector, 0, sizeof s->vector);
     if (e == 0)
-        read_layouts(&g);
+        find_columns(s);
     for (uint32_t chunk = 0; e == 0 && chunk < s->stripe->chunks; chunk++)
         if (wants_chunk(&g, &s->stripe->chunk[chunk]))
             e = scan_chunk(&g, (uint8_t)chunk);
     swap_rows(s);
-    s->error = e == 0 && s->wish.order != SCAN_BY_SYMBOL ? sort_rows(s) : e;
+    if (e == 0 && s->wish.order != SCAN_BY_SYMBOL)
+        e = sort_rows(s);
+    s->error = e == 0 && s->wish.vector_fields != 0 ? scan_gather(s) : e;
     end(&g);
 }
 
@@ -529,8 +532,8 @@ void scan_free_columns(struct scan *s)
     stripe_reader_close(s->reader);
     verdicts_close(s->verdicts);
     buffer_fini(&s->event);
-    free(s->vectors);
-    s->vectors = NULL;
+    scan_gathered_free(s->gathered);
+    s->gathered = NULL;
     free(s->spare);
     free(s->by_place);
     free(s->score);

@@ -36,6 +36,8 @@ struct scan_wish {
     enum scan_order order;
     /* Rows that fail the pattern are left out, unless they have one of these flags. */
     uint8_t keeps_unmatched;
+    bool needs_places;      /* else they may be 0, and so may the places of restored events */
+    uint32_t vector_fields; /* of `fields`, for scan_give(); 0: it gives only events */
 };
 
 enum scan_message { SCAN_EVENT, SCAN_TRADE, SCAN_QUOTE, SCAN_MESSAGES };
@@ -51,7 +53,7 @@ struct scan {
     struct scan_row *row;
     uint32_t rows, unmatched;                              /* the latter were left out */
     uint32_t fields;                                       /* that plain rows have */
-    const struct stripe_vector *vector[STRIPE_CHUNKS_MAX]; /* of the chunks that have such rows */
+    const struct stripe_vector *vector[STRIPE_CHUNKS_MAX]; /* NULL: it has none of the rows */
     uint8_t column[SCAN_MESSAGES][EVENT_NUMBERS];          /* of the known fields, by number */
     uint8_t *score;                                        /* by place, with EVENT_ENRICHMENT */
     const struct scan_row *given; /* the last row that its reader has dealt with */
@@ -66,7 +68,7 @@ struct scan {
     uint32_t room;
     struct verdicts *verdicts;
     struct buffer event, kept;
-    struct scan_vectors *vectors;
+    struct scan_gathered *gathered;
     struct scan *next; /* these two: for scans.c */
     bool is_ahead;
 };
@@ -112,16 +114,14 @@ int scan_give(struct scan *s, const struct scan_row *row, uint32_t n, struct que
  * the columns. It is for a query that has many stripes open at once. */
 int scan_shorten(struct scan *s, uint32_t first, size_t bytes);
 
-/* Memory for the vectors of one call. */
-struct scan_vectors {
-    struct event_vectors out;
-    uint64_t number[EVENT_NUMBERS + 4][EVENT_VECTOR_ROWS];
-    const uint8_t *text[8][EVENT_VECTOR_ROWS];
-};
+/* --- scan_gather.c: vectors ------------------------------------------------------------------- */
 
-/* Fills ret->out with these fields of 1 to EVENT_VECTOR_ROWS plain rows of one type. */
-void scan_vectors(const struct scan *s, const struct scan_row *row, uint32_t n, uint32_t fields,
-                  struct scan_vectors *ret);
+/* For scan_run(): lays out the vector_fields of all rows, which are of one type, in their order. */
+int scan_gather(struct scan *s);
+void scan_gathered_free(struct scan_gathered *g); /* safe on NULL */
+/* The vectors of 1 to EVENT_VECTOR_ROWS plain rows. */
+void scan_vectors(const struct scan *s, const struct scan_row *row, uint32_t n,
+                  struct event_vectors *ret);
 
 /* The wire type of a field of plain rows, or SCAN_NO_KIND if they have no column for it. */
 #define SCAN_NO_KIND 6u

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "base/protobuf/event_details.h"
 #include "query/engine/scan.h"
 #include "query/index/risk/risk.h"
 
@@ -17,31 +16,6 @@ struct restored {
     uint16_t bytes;
     uint8_t session_flags, score;
 };
-
-#define KIND_OF_TEXT                       WIRE_LENGTH
-#define KIND_OF_TIME                       WIRE_FIXED64
-#define KIND_OF_PRICE                      WIRE_VARINT
-#define KIND_OF_SIZE                       WIRE_VARINT
-#define KIND_OF_COUNT                      WIRE_VARINT
-#define KIND_OF_SIDE                       WIRE_VARINT
-#define FIELD(ID, json, KIND, number, ...) [number] = 1 + KIND_OF_##KIND,
-#define SCALES(Message)                                                                            \
-    [sluice_v1_##Message##_price_scale_tag] = 1 + WIRE_VARINT,                                     \
-    [sluice_v1_##Message##_size_scale_tag] = 1 + WIRE_VARINT
-
-unsigned scan_kind(enum scan_message message, unsigned field)
-{
-    static const uint8_t kind[SCAN_MESSAGES][EVENT_NUMBERS] = {
-        [SCAN_EVENT] = { [sluice_v1_Event_source_tag] = 1 + WIRE_LENGTH,
-                         [sluice_v1_Event_id_tag] = 1 + WIRE_LENGTH },
-        [SCAN_TRADE] = { EVENT_DETAILS_OF(Trade, FIELD) SCALES(Trade) },
-        [SCAN_QUOTE] = { EVENT_DETAILS_OF(Quote, FIELD) SCALES(Quote) },
-    };
-    const bool amends = message == SCAN_TRADE && (field == sluice_v1_Trade_cancels_tag ||
-                                                  field == sluice_v1_Trade_corrects_tag);
-
-    return kind[message][field] == 0 || amends ? SCAN_NO_KIND : kind[message][field] - 1u;
-}
 
 /* --- events ----------------------------------------------------------------------------------- */
 
@@ -152,97 +126,6 @@ int scan_shorten(struct scan *s, uint32_t first, size_t bytes)
     return 0;
 }
 
-/* --- vectors ---------------------------------------------------------------------------------- */
-
-struct gathering {
-    const struct scan *scan;
-    const struct scan_row *row;
-    uint32_t n;
-    uint64_t (*number)[EVENT_VECTOR_ROWS]; /* the next free ones */
-    const uint8_t *(*text)[EVENT_VECTOR_ROWS];
-};
-
-static struct event_vector gather_numbers(struct gathering *g, unsigned column)
-{
-    const struct stripe_vector *const *vector = g->scan->vector;
-    uint64_t *restrict number = *g->number++;
-
-    if (column == STRIPE_ABSENT)
-        memset(number, 0, g->n * sizeof *number);
-    for (uint32_t i = 0, n = column != STRIPE_ABSENT ? g->n : 0; i < n; i++)
-        number[i] = stripe_value(&vector[g->row[i].chunk][column], g->row[i].row);
-    return (struct event_vector){ number, NULL };
-}
-
-static struct event_vector gather_texts(struct gathering *g, unsigned column)
-{
-    const struct stripe_vector *const *vector = g->scan->vector;
-    uint64_t *restrict number = *g->number++;
-    const uint8_t **restrict text = *g->text++;
-
-    for (uint32_t i = 0, n = g->n; i < n; i++) {
-        const struct wire w = stripe_text(&vector[g->row[i].chunk][column], g->row[i].row);
-
-        number[i] = wire_left(&w);
-        text[i] = w.at;
-    }
-    return (struct event_vector){ number, text };
-}
-
-static struct event_vector gather_symbols(struct gathering *g)
-{
-    const struct stripe_symbol *symbol = g->scan->stripe->symbol;
-    uint64_t *restrict number = *g->number++;
-    const uint8_t **restrict text = *g->text++;
-
-    for (uint32_t i = 0, n = g->n; i < n; i++) {
-        number[i] = symbol[g->row[i].symbol].bytes;
-        text[i] = symbol[g->row[i].symbol].text;
-    }
-    return (struct event_vector){ number, text };
-}
-
-static struct event_vector gather_times(struct gathering *g)
-{
-    uint64_t *restrict number = *g->number++;
-
-    for (uint32_t i = 0, n = g->n; i < n; i++)
-        number[i] = g->row[i].time_ns;
-    return (struct event_vector){ number, NULL };
-}
-
-static struct event_vector gather(struct gathering *g, enum scan_message message, unsigned field)
-{
-    const bool is_amendment = message == SCAN_TRADE && (field == sluice_v1_Trade_cancels_tag ||
-                                                        field == sluice_v1_Trade_corrects_tag);
-
-    if (message == SCAN_EVENT && field == sluice_v1_Event_timestamp_ns_tag)
-        return gather_times(g);
-    if (message == SCAN_EVENT && field == sluice_v1_Event_symbol_tag)
-        return gather_symbols(g);
-    if (scan_kind(message, field) == WIRE_LENGTH || is_amendment)
-        return gather_texts(g, g->scan->column[message][field]);
-    return gather_numbers(g, g->scan->column[message][field]);
-}
-
-void scan_vectors(const struct scan *s, const struct scan_row *row, uint32_t n, uint32_t fields,
-                  struct scan_vectors *ret)
-{
-    const uint8_t type = s->stripe->chunk[row->chunk].type;
-    const enum scan_message message = type == sluice_v1_EventType_TRADE ? SCAN_TRADE : SCAN_QUOTE;
-    struct gathering g = { s, row, n, ret->number, ret->text };
-
-    assert(!s->is_short && n > 0 && n <= EVENT_VECTOR_ROWS && (fields & ~s->fields) == 0);
-    ret->out = (struct event_vectors){ .rows = n, .type = type };
-    for (unsigned field = sluice_v1_Event_source_tag; field <= sluice_v1_Event_symbol_tag; field++)
-        if ((fields & EVENT_TOP_BIT(field)) != 0)
-            ret->out.top[field] = gather(&g, SCAN_EVENT, field);
-    for (unsigned field = 1; field < EVENT_NUMBERS; field++)
-        if ((fields & EVENT_DETAIL_BIT(field)) != 0)
-            ret->out.detail[field] = gather(&g, message, field);
-    assert(g.text <= ret->text + sizeof ret->text / sizeof *ret->text);
-}
-
 /* --- either ----------------------------------------------------------------------------------- */
 
 /* The number of the first rows that can go to the reader as vectors. */
@@ -252,7 +135,7 @@ static uint32_t count_plain(const struct scan *s, const struct scan_row *row, ui
     const uint8_t wanted = ROW_IS_PLAIN | ROW_MATCHES;
     uint32_t i = 0;
 
-    if (to->vectors == NULL || s->is_short || s->wish.query->types != 1)
+    if (s->wish.vector_fields == 0 || s->is_short)
         return 0;
     n = MIN(n, EVENT_VECTOR_ROWS);
     if (to->limit > 0)
@@ -264,6 +147,7 @@ static uint32_t count_plain(const struct scan *s, const struct scan_row *row, ui
 
 int scan_give(struct scan *s, const struct scan_row *row, uint32_t n, struct query_reader *to)
 {
+    struct event_vectors vectors;
     struct event_out event;
     int e = 0;
 
@@ -276,13 +160,10 @@ int scan_give(struct scan *s, const struct scan_row *row, uint32_t n, struct que
                 e = query_give(to, &event);
             continue;
         }
-        if (s->vectors == NULL && (s->vectors = malloc(sizeof *s->vectors)) == NULL)
-            return -ENOMEM;
-        scan_vectors(s, row, plain, to->fields, s->vectors);
+        scan_vectors(s, row, plain, &vectors);
         s->given = row + plain - 1;
         to->given += plain;
-        e = to->vectors(to->arg, &s->vectors->out, scan_place(s, s->given))
-                ?: to->given == to->limit;
+        e = to->vectors(to->arg, &vectors, scan_place(s, s->given)) ?: to->given == to->limit;
     }
     return e;
 }

@@ -6,13 +6,15 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "pattern/pattern.h"
 #include "proto/event.pb.h"
 #include "query/engine/filter.h"
 
-#define KEYS_MAX  3u
-#define SLOT_BITS 13u
+#define KEYS_MAX   3u
+#define SLOT_BITS  13u
+#define SMALL_KEYS 4096u
 
 struct known_verdict {
     uint64_t key[KEYS_MAX];
@@ -24,6 +26,8 @@ struct verdicts {
     struct buffer context, next_context;
     uint32_t generation;
     struct known_verdict slot[1u << SLOT_BITS];
+    uint32_t small_generation;
+    uint8_t small[SMALL_KEYS]; /* by the only key, if that is below this limit; 0: not known */
     struct event_view view;
 };
 
@@ -31,6 +35,7 @@ struct verdicts {
 struct keys {
     const uint64_t *value[STRIPE_COLUMNS_MAX + 1];
     unsigned n;
+    bool are_small;
     bool has_texts; /* whose values mean something else in the next chunk */
 };
 
@@ -59,6 +64,7 @@ static void add_column(struct buffer *context, struct keys *keys, const struct s
     buffer_put(context, name, sizeof name);
     if (v->mask != 0) {
         keys->value[keys->n++] = v->value;
+        keys->are_small &= c->kind != WIRE_LENGTH && v->highest < SMALL_KEYS;
         keys->has_texts |= c->kind == WIRE_LENGTH;
     } else if (c->kind == WIRE_LENGTH) {
         buffer_put(context, stripe_text(v, 0).at, (uint32_t)v->value[0]);
@@ -88,13 +94,22 @@ static int find_keys(struct verdicts *v, const struct scan *s, unsigned chunk, u
     return 0;
 }
 
+/* Some rows of a chunk. The symbol is theirs if the pattern reads it. */
+struct judging {
+    struct scan *scan;
+    uint32_t fields;
+    struct keys keys;
+    uint8_t chunk;
+    uint16_t symbol;
+};
+
 /* Returns the row's flag, or an error. */
-static int ask(struct scan *s, const struct scan_row *row, uint32_t fields)
+static int ask(const struct judging *j, uint32_t row)
 {
+    const struct scan *s = j->scan;
     const struct matcher *m = s->wish.query->match_arg;
     struct event_view *view = &s->verdicts->view;
-    int e =
-        stripe_restore_event(s->reader, row->chunk, row->row, row->symbol, fields, s->event.data);
+    int e = stripe_restore_event(s->reader, j->chunk, row, j->symbol, j->fields, s->event.data);
 
     if (e >= 0)
         e = event_view_init(view, s->event.data, (size_t)e, NULL, 0, NULL);
@@ -102,64 +117,83 @@ static int ask(struct scan *s, const struct scan_row *row, uint32_t fields)
     return e < 0 ? e : e == 1 ? ROW_MATCHES : ROW_MATCHES_NOT;
 }
 
-__attribute__((always_inline)) static inline int judge_by_keys(struct scan *s, struct scan_row *row,
-                                                               uint32_t n, uint32_t fields,
-                                                               const struct keys *keys,
-                                                               unsigned keys_n)
+static int judge_small(const struct judging *j, uint32_t first, uint32_t end,
+                       uint8_t *restrict flags)
 {
-    const bool reads_symbol = (fields & EVENT_TOP_BIT(sluice_v1_Event_symbol_tag)) != 0;
-    struct verdicts *v = s->verdicts;
+    struct verdicts *v = j->scan->verdicts;
+    const uint64_t *key = j->keys.value[0];
 
-    for (uint32_t i = 0; i < n; i++) {
+    if (v->small_generation != v->generation)
+        memset(v->small, 0, sizeof v->small);
+    v->small_generation = v->generation;
+    for (uint32_t i = first; i < end; i++) {
+        int flag = v->small[key[i]];
+
+        if ((flags[i] & ROW_IS_PLAIN) == 0)
+            continue;
+        if (__builtin_expect(flag == 0, 0)) {
+            if ((flag = ask(j, i)) < 0)
+                return flag;
+            v->small[key[i]] = (uint8_t)flag;
+        }
+        flags[i] |= (uint8_t)flag;
+    }
+    return 0;
+}
+
+/* With too many keys, it asks for each row. */
+static int judge(const struct judging *j, uint32_t first, uint32_t end, uint8_t *flags)
+{
+    const struct keys *keys = &j->keys;
+    struct verdicts *v = j->scan->verdicts;
+
+    if (keys->n == 1 && keys->are_small)
+        return judge_small(j, first, end, flags);
+    for (uint32_t i = first; i < end; i++) {
         uint64_t key[KEYS_MAX] = { 0 }, hash = 0;
 
-        if ((row[i].flags & ROW_IS_PLAIN) == 0)
+        if ((flags[i] & ROW_IS_PLAIN) == 0)
             continue;
-        if (reads_symbol && (i == 0 || row[i].symbol != row[i - 1].symbol ||
-                             (row[i - 1].flags & ROW_IS_PLAIN) == 0))
-            v->generation++;
-        for (unsigned k = 0; k < keys_n; k++)
-            hash = (hash + (key[k] = keys->value[k][row[i].row])) * 0x9e3779b97f4a7c15ull;
+        for (unsigned k = 0; k < MIN(keys->n, KEYS_MAX); k++)
+            hash = (hash + (key[k] = keys->value[k][i])) * 0x9e3779b97f4a7c15ull;
         struct known_verdict *known = &v->slot[hash >> (64 - SLOT_BITS)];
 
-        if (known->generation != v->generation ||
-            memcmp(known->key, key, keys_n * sizeof *key) != 0) {
-            const int flag = ask(s, &row[i], fields);
+        if (known->generation != v->generation || keys->n > KEYS_MAX ||
+            memcmp(known->key, key, sizeof key) != 0) {
+            const int flag = ask(j, i);
 
             if (flag < 0)
                 return flag;
             *known =
                 (struct known_verdict){ { key[0], key[1], key[2] }, v->generation, (uint8_t)flag };
         }
-        row[i].flags |= known->flag;
+        flags[i] |= known->flag;
     }
     return 0;
 }
 
-int verdicts_judge(struct scan *s, struct scan_row *row, uint32_t n)
+int verdicts_judge(struct scan *s, uint8_t chunk, const uint8_t *is_watched, uint8_t *flags)
 {
-    const uint32_t fields = verdicts_fields(s->wish.query);
-    struct keys keys;
+    const struct stripe_chunk *c = &s->stripe->chunk[chunk];
+    struct judging j = { s, verdicts_fields(s->wish.query), { .are_small = true }, chunk, 0 };
+    const bool reads_symbol = (j.fields & EVENT_TOP_BIT(sluice_v1_Event_symbol_tag)) != 0;
     int e;
 
-    assert(n > 0 && fields != 0);
-    keys.n = 0;
-    keys.has_texts = false;
+    assert(j.fields != 0);
     if (s->verdicts != NULL && s->verdicts->generation > UINT32_MAX - 2 * STRIPE_CHUNK_ROWS) {
         verdicts_close(s->verdicts);
         s->verdicts = NULL;
     }
     if (s->verdicts == NULL && (s->verdicts = calloc(1, sizeof *s->verdicts)) == NULL)
         return -ENOMEM;
-    if ((e = find_keys(s->verdicts, s, row->chunk, fields, &keys)) < 0)
-        return e;
-    if (keys.n == 1)
-        return judge_by_keys(s, row, n, fields, &keys, 1);
-    if (keys.n <= KEYS_MAX)
-        return judge_by_keys(s, row, n, fields, &keys, keys.n);
-    for (uint32_t i = 0; e >= 0 && i < n; i++) {
-        if ((row[i].flags & ROW_IS_PLAIN) != 0 && (e = ask(s, &row[i], fields)) > 0)
-            row[i].flags |= (uint8_t)e;
+    e = find_keys(s->verdicts, s, chunk, j.fields, &j.keys);
+    if (!reads_symbol && is_watched == NULL)
+        return e ?: judge(&j, 0, c->rows, flags);
+    for (const struct stripe_run *run = c->run; e == 0 && run < c->run + c->runs; run++) {
+        j.symbol = run->symbol;
+        s->verdicts->generation += reads_symbol;
+        if (is_watched == NULL || is_watched[run->symbol])
+            e = judge(&j, run->first, run->first + run->rows, flags);
     }
-    return e < 0 ? e : 0;
+    return e;
 }

@@ -14,9 +14,9 @@
 /* The fields that the query's pattern reads, or 0 if only the query's own thread can ask it. */
 uint32_t verdicts_fields(const struct query *q);
 
-/* Gives each plain row of one chunk ROW_MATCHES or ROW_MATCHES_NOT. Those fields are loaded. A scan
- * uses the same pattern until it frees s->verdicts. */
-int verdicts_judge(struct scan *s, struct scan_row *row, uint32_t n);
+/* Adds ROW_MATCHES or ROW_MATCHES_NOT to the flags of a chunk's plain rows, unless their symbol is
+ * not watched. Those fields are loaded. A scan keeps its pattern until it frees s->verdicts. */
+int verdicts_judge(struct scan *s, uint8_t chunk, const uint8_t *is_watched, uint8_t *flags);
 void verdicts_close(struct verdicts *v); /* safe on NULL */
 
 #endif
