@@ -181,7 +181,7 @@ struct numbers numbers_begin(struct stripe_cursor *c)
     return head;
 }
 
-/* Eight codes fill whole bytes, so with a constant width all their offsets and shifts are constant. */
+/* Eight codes fill whole bytes, so a constant width makes all offsets and shifts constant. */
 __attribute__((always_inline)) static inline void get_codes_of(unsigned width, const uint8_t *from,
                                                                uint32_t n, uint64_t *ret)
 {

@@ -172,8 +172,8 @@ const struct stripe_vector *stripe_vectors(const struct stripe_reader *r, uint32
 /* block_desc.receive_delta_ns, after a load with EVENT_ENRICHMENT. */
 uint32_t stripe_receive_delta(const struct stripe_reader *r, uint32_t place);
 
-/* Writes the event with its type, time and symbol, and with `fields`, which are loaded. An event that
- * was kept whole needs EVENT_ALL_FIELDS. Returns its length, or -EILSEQ. */
+/* Writes the event with its type, time and symbol, and with `fields`, which are loaded. An event
+ * that was kept whole needs EVENT_ALL_FIELDS. Returns its length, or -EILSEQ. */
 int stripe_restore_event(const struct stripe_reader *r, uint32_t chunk, uint32_t row,
                          uint32_t symbol, uint32_t fields, uint8_t ret[STRIPE_EVENT_BYTES]);
 

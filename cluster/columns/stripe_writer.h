@@ -1,6 +1,6 @@
 /*
- * stripe_writer.h - turns consecutive records into a stripe (stripe.h). It takes any record, and the
- * same records give the same bytes with the same release of zstd.
+ * stripe_writer.h - turns consecutive records into a stripe (stripe.h). It takes any record, and
+ * the same records give the same bytes with the same release of zstd.
  *
  * Thread:  one owner, which may be a task of the pool.
  * Memory:  up to three times the stripe's payloads. It is kept for the next stripe.

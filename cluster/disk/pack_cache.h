@@ -7,8 +7,8 @@
  * scrub sees what is on the disk.
  *
  * Thread:  any. No lock is held during I/O.
- * Memory:  40 bytes for each segment of a local pack, and directories, frames and stripes within the
- *          limits.
+ * Memory:  40 bytes for each segment of a local pack, and directories, frames and stripes within
+ *          the limits.
  */
 #ifndef SLUICE_CLUSTER_DISK_PACK_CACHE_H
 #define SLUICE_CLUSTER_DISK_PACK_CACHE_H

@@ -37,10 +37,10 @@ struct segment;
 /* The keys and hooks that the process gives this layer. Every member may be NULL. */
 struct tiers_access {
     struct keyring *ring; /* also encrypts new local packs */
-    /* Reads one whole frame or stripe of a pack in the bucket. It is called by any thread but the workers and
-     * the cluster thread. Returns 0, or -EREMOTEIO with a sentence, or -ENOMEDIUM with one if the
-     * bucket says that this pack is frozen, missing or truncated. Without `wait`, it returns
-     * -EINPROGRESS at once unless the frame is cached, and fetches it in the background. */
+    /* Reads one whole frame or stripe of a pack in the bucket. It is called by any thread but the
+     * workers and the cluster thread. Returns 0, or -EREMOTEIO with a sentence, or -ENOMEDIUM with
+     * one if the bucket says that this pack is frozen, missing or truncated. Without `wait`, it
+     * returns -EINPROGRESS at once unless the frame is cached, and fetches it in the background. */
     int (*read)(void *arg, const char *locator, void *buf, size_t bytes, uint64_t offset, bool wait,
                 char error[TIERS_ERROR_BYTES]);
     /* The same for a part of a stripe. It downloads no other bytes. */

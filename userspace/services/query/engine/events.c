@@ -7,8 +7,8 @@
  * closed until then.
  *
  * A packed segment with stripes gives way to those. So does an indexed one, once the query has
- * looked at so many events that scans pay. If too many stripes are open, each further one keeps only
- * its next events, and is scanned again when those are given.
+ * looked at so many events that scans pay. If too many stripes are open, each further one keeps
+ * only its next events, and is scanned again when those are given.
  */
 #include <assert.h>
 #include <errno.h>
@@ -274,7 +274,7 @@ static bool are_rare(struct merge *m, struct part *part)
     return ret;
 }
 
-/* Will a whole answer for many symbols look at many events of this part, if their times are even? */
+/* Will a whole answer for many symbols look at many of this part's events, if they are even? */
 static bool is_surely_long(const struct merge *m, const struct part *part)
 {
     const uint64_t wanted_ns = MIN(m->to_ns - 1, part->time_max) - MAX(m->from_ns, part->time_min);

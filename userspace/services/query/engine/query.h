@@ -2,7 +2,8 @@
  * query.h - finds events, and counts them.
  *
  * Events come in the order of their times, and where these are equal in the order of the log. An
- * index finds a few events quickly, and scans of stripes (scan.h) read many. In the order of the log, whole records are read.
+ * index finds a few events quickly, and scans of stripes (scan.h) read many. In the order of the
+ * log, whole records are read.
  *
  * Thread:  any, several queries at a time over one struct parts.
  * Memory:  120 KiB for each segment that is read at the same time, which are those whose times
@@ -153,8 +154,8 @@ struct query_reader {
      * each() gets the other events. It also gets what does not match, unless that can be no
      * corrected trade, and it keeps to the limit by itself. */
     int (*rows)(void *arg, struct scan *s, const struct scan_row *row, uint32_t n);
-    /* Lets one slice of an answer continue the work of the one before. It may be NULL. *scans begins
-     * as NULL, and needs a scans_close(). */
+    /* Lets one slice of an answer continue the work of the one before. It may be NULL. *scans
+     * begins as NULL, and needs a scans_close(). */
     struct scans **scans;
     uint64_t given;
 };
@@ -170,7 +171,7 @@ static inline int query_give(struct query_reader *to, const struct event_out *ev
 int query_read(struct parts *p, const struct query *q, struct query_reader *to,
                struct query_result *ret);
 
-/* The same in steps, for a caller that reads two queries side by side. A merge borrows all arguments. */
+/* The same in steps, to read two queries side by side. A merge borrows all arguments. */
 struct merge;
 int merge_open(struct merge **ret, struct parts *p, const struct query *q, struct query_reader *to,
                struct query_result *result);

@@ -107,7 +107,7 @@ int scan_event(struct scan *s, const struct scan_row *row, struct event_out *ret
  * match, or an error. */
 int scan_event_matches(struct scan *s, const struct scan_row *row, struct event_out *ret);
 
-/* Gives the rows that match to the reader's each() or vectors(), up to its limit. Returns as each(). */
+/* Gives the rows to the reader's each() or vectors(), up to its limit. Returns their result. */
 int scan_give(struct scan *s, const struct scan_row *row, uint32_t n, struct query_reader *to);
 
 /* Keeps only the restored events of the rows from `first` on, up to about so many bytes, and frees

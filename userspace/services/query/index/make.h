@@ -53,9 +53,9 @@ int index_gather_rest(int dir, const struct sealed_segment *s, struct sealed_wal
  * unknown version, or of another log), or the system's error. */
 int index_open_valid(struct index **ret, int dir, const struct sealed_segment *s);
 
-/* Is the file the one that index_save() would make? Compares every byte, and restores the stripes. Returns as above. If the
- * log's beginning is missing, or the file or an earlier one was of version 2, it may have other
- * risk scores than would be made now. Then only the checksums have to be right. */
+/* Is the file the one that index_save() would make? Compares every byte, and restores the stripes.
+ * Returns as above. If the log's beginning is missing, or the file or an earlier one was of version
+ * 2, it may have other risk scores than would be made now. Then only checksums must be right. */
 int index_verify(int dir, const struct sealed_segment *s, struct index_maker *m);
 
 #endif

@@ -30,7 +30,7 @@
      EVENT_DETAIL_BIT(QUOTE(ask_price)) | EVENT_DETAIL_BIT(QUOTE(ask_size)) |                      \
      EVENT_DETAIL_BIT(QUOTE(sequence)) | EVENT_DETAIL_BIT(QUOTE(currency)))
 
-/* A symbol's last quote. Its texts are numbers in the stream's `texts`, where 0 is the empty one. */
+/* A symbol's last quote. Its texts are numbers in the stream's `texts`, where 0 is empty. */
 struct in_force {
     uint64_t value[FIELDS]; /* by field; [0] is its time */
     uint32_t source;
