@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/job/budget.h"
 #include "base/job/pool.h"
 #include "base/protobuf/wire_copy.h"
 #include "proto/event.pb.h"
@@ -384,6 +385,14 @@ static void test_more_files_of_one_time_than_scans_stay_open(void **state)
     expect_all_forms_agree(*state, &(struct style){ 18000, 40, 12, 500, .files = 9 });
 }
 
+/* Those stripes have more events than a tight node keeps, so it scans them several times. */
+static void test_many_files_of_one_time_with_little_memory(void **state)
+{
+    budget_start(&(struct budget_config){ .is_tight = true });
+    expect_all_forms_agree(*state, &(struct style){ 70000, 12, 8, 2000, .files = 7 });
+    budget_start(&(struct budget_config){ .is_tight = false });
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, model_begin, model_end)
 
 int main(void)
@@ -393,6 +402,7 @@ int main(void)
         TEST(test_segments_with_several_stripes_and_a_few_odd_events),
         TEST(test_many_cancels_corrections_sources_and_odd_events),
         TEST(test_more_files_of_one_time_than_scans_stay_open),
+        TEST(test_many_files_of_one_time_with_little_memory),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

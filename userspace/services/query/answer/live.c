@@ -24,6 +24,7 @@
 #define SMALL_EVENTS_MAX  1000u  /* fit into about one slice */
 #define SMALL_QUERY_BYTES (2u << 20)
 #define QUERY_BYTES       (6u << 20)
+#define SCANS_AHEAD_BYTES (12u << 20) /* a tight node scans no stripe ahead */
 
 static void refuse(struct live_query *q, int e, const char *sentence)
 {
@@ -380,8 +381,10 @@ enum budget_user live_query_user(const struct live_query *q)
 
 uint64_t live_query_bytes(const struct live_query *q)
 {
+    const bool scans_ahead = !has_at_most(q, SHORT_EVENTS_MAX) && !budget_is_tight();
+
     return (has_at_most(q, SMALL_EVENTS_MAX) ? SMALL_QUERY_BYTES : QUERY_BYTES) +
-           q->watch.room * sizeof *q->watch.at;
+           (scans_ahead ? SCANS_AHEAD_BYTES : 0) + q->watch.room * sizeof *q->watch.at;
 }
 
 void live_query_refuse_memory(struct live_query *q)
