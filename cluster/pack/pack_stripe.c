@@ -24,6 +24,7 @@ int pack_decrypt_pages(const struct pack *p, struct pack_span s, uint8_t *data)
 {
     uint8_t *to = data;
 
+    assert(p->key_id[0] != '\0' && s.offset + s.bytes <= p->sections_offset);
     for (uint32_t at = 0; at < s.bytes; at += PACK_PAGE_STORED) {
         const uint32_t stored = MIN(PACK_PAGE_STORED, s.bytes - at);
         const uint32_t bytes = stored - CIPHER_TAG_BYTES;
@@ -89,6 +90,7 @@ int pack_loaded_take(struct pack_loaded *l, const struct pack *p, const struct p
     const struct byte_source from = byte_source_memory(l->stored.data, l->stored.bytes, "a stripe");
     int e = l->reader == NULL ? stripe_reader_open(&l->reader) : 0;
 
+    assert(l->stored.bytes == g->extent.bytes && p->private->serial > 0);
     pack_loaded_forget(l);
     e = e ?: stripe_open(&l->stripe, &from, g->extent);
     if (e == 0 && !pack_stripe_fits(g, l->stripe))

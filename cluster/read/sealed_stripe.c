@@ -33,6 +33,7 @@ int sealed_stripe_failed(struct sealed_stripe *s, int e)
     const int result = packed_stripe_failed(s->packed, s->stripe, e);
     const bool is_garbled = e == -EILSEQ && result == -EREMOTEIO;
 
+    assert(result < 0);
     if (!is_garbled || !s->packed->waits || s->is_retried)
         return result;
     s->is_retried = true;
