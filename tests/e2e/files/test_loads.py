@@ -319,3 +319,14 @@ def test_failovers_and_simultaneous_senders_keep_the_invariants() -> None:
         assert outside(source.shown(), file) == outside(now, file)
         now = replace_and_check(source, file, now)
     cluster.stop()
+
+
+def test_only_events_within_a_span_are_other_rows_and_not_those_of_its_minute(node: Node) -> None:
+    source = Source(node)
+    file = [Row(second, symbol) for second in (10, 20, 30) for symbol in "AB"]
+    assert [source.send(file).get("other_rows") for _ in range(2)] == [None, None]
+    source.send([Row(9, price=2)])
+    source.send([Row(31, price=3)])
+    assert source.send(file).get("other_rows") is None
+    source.send([Row(15, "B", price=4)])
+    assert source.send(file)["other_rows"] == 1

@@ -49,6 +49,7 @@ struct searching {
     struct query query;
     size_t at;         /* the first row that the query has not passed */
     size_t passed;     /* consecutive events that had the time of no row */
+    bool has_met;      /* an event of the records up to as_of */
     struct ties *ties; /* if not NULL, it takes the events, and no row is judged */
     uint64_t hidden_last[KNOWN_ROWS_MAX];
 };
@@ -132,6 +133,7 @@ static int on_event(void *searching, const struct event_out *event)
     struct row_digest stored;
     struct row_fields f;
 
+    s->has_met |= q->as_of == 0 || event->index <= q->as_of;
     while (s->at + 1 < q->n && q->row[s->at].ns < event->time_ns)
         s->at++;
     s->passed = q->row[s->at].ns > event->time_ns ? s->passed + 1 : 0;
@@ -264,7 +266,8 @@ static int rows_find(struct searching *s)
         s->passed = 0;
         e = events_each(s, &s->query, on_event, s);
     } while (e == 0 && s->passed > PASSED_MAX);
-    if (e == 0 && q->kind != ROWS_FIND_VALUES)
+    /* After a stored event, the empty time would end within these rows, and save no question. */
+    if (e == 0 && q->kind != ROWS_FIND_VALUES && !s->has_met)
         empty_time_find(s);
     return e;
 }
@@ -300,14 +303,42 @@ static int on_counted(void *counting, const struct event_out *event)
     return 0;
 }
 
+static int events_count(const struct searching *s, const struct query *q, uint64_t *ret)
+{
+    struct query_result result = { 0 };
+    struct query_count *groups = NULL;
+    size_t n;
+    const int e = query_counts(s->parts, q, GROUP_NONE, &groups, &n, &result);
+
+    free(groups);
+    if (e < 0 || result.late)
+        return e < 0 ? e : -ETIME;
+    *ret = result.events;
+    return 0;
+}
+
+/* Returns true and a count of at most `rows`, if even the whole minutes around the query's range
+ * have no more events. Indexes and summaries count whole minutes, so this reads no event. */
+static bool minutes_have_at_most(const struct searching *s, const struct query *q, uint64_t rows,
+                                 uint64_t *ret)
+{
+    struct query wider = *q;
+    uint64_t events;
+
+    wider.from_ns -= q->from_ns % INDEX_MINUTE_NS;
+    wider.to_ns = roundup(q->to_ns, INDEX_MINUTE_NS);
+    if (events_count(s, &wider, &events) < 0 || events > rows)
+        return false;
+    *ret = events;
+    return true;
+}
+
 static int span_count(const struct searching *s, const struct rows_span *span, uint64_t *ret)
 {
     struct counting counting = { .span = span };
-    struct query_result result = { 0 };
-    struct query_count *groups = NULL;
     struct query own = s->query, *q = &own;
     struct expiry expiry = s->expiry;
-    size_t n;
+    uint64_t events;
 
     q->last = MIN(s->question->as_of ?: UINT64_MAX, q->last);
     q->last = span->first > 0 ? MIN(span->last, q->last) : q->last;
@@ -322,19 +353,17 @@ static int span_count(const struct searching *s, const struct rows_span *span, u
     q->symbols = span->symbol[0] != '\0';
     strcpy(q->symbol[0].text, span->symbol);
     *ret = 0;
-    if (q->first > q->last)
+    if (q->first > q->last || (span->rows > 0 && minutes_have_at_most(s, q, span->rows, ret)))
         return 0;
-    int e = query_counts(s->parts, q, GROUP_NONE, &groups, &n, &result);
+    int e = events_count(s, q, &events);
 
-    free(groups);
-    if (e < 0 || result.late)
-        return e < 0 ? e : -ETIME;
-    if ((q->types > q->symbols && span->first == 0) ||
-        (span->bar_ns != 0 && result.events > span->rows))
+    if (e < 0)
+        return e;
+    if ((q->types > q->symbols && span->first == 0) || (span->bar_ns != 0 && events > span->rows))
         e = events_each(s, q, on_counted, &counting);
     else
-        counting.events = result.events;
-    const bool is_revised = counting.last_ns != 0 && result.events > span->rows &&
+        counting.events = events;
+    const bool is_revised = counting.last_ns != 0 && events > span->rows &&
                             counting.events == span->rows && counting.contents != span->contents;
 
     *ret = counting.events | (is_revised ? KNOWN_REVISED : 0);

@@ -63,6 +63,7 @@ static int on_event(void *search, const struct event_out *event)
     const uint64_t ms = event->time_ns / NS_PER_MS;
     struct trade_fields f;
 
+    s->has_met = true;
     while (s->at < s->end && s->trade[s->at].ms + 1 < ms)
         s->at++;
     if (s->at == s->end) {
@@ -128,12 +129,23 @@ static int part_search(struct trade_search *s, size_t from, size_t end, uint64_t
         q->request.after_index = q->request.after_epoch = s->passed = 0;
         live_query_slice(q, s->node.log, s->node.parts, s->node.stop, &sink);
     } while (q->more && s->at < end);
+    live_query_fini(q); /* its result and error stay */
     /* A pack that is lost for good is no error here, because a file may bring its trades back. */
     if (q->lacks_only_hole)
         q->result = 0;
     if (q->result == 0 && q->end.late)
         q->result = -ETIMEDOUT;
     return q->result;
+}
+
+/* Gives verdicts to all trades. It looks for the next stored trade only if their own time has none.
+ * Among stored trades that would save no question, and would decode the rest of a stripe. */
+static int whole_search(struct trade_search *s)
+{
+    s->has_met = false;
+    const int e = part_search(s, 0, s->n, NEAR_MS);
+
+    return e < 0 || s->has_met ? e : part_search(s, 0, s->n, AHEAD_MS);
 }
 
 /* Returns true if a query's error concerns the whole bucket or its key, and not a single pack. */
@@ -306,7 +318,7 @@ void trade_search_run(struct trade_search *s)
 
     if (!has_passed)
         return;
-    if (part_search(s, 0, s->n, AHEAD_MS) < 0) {
+    if (whole_search(s) < 0) {
         if (cluster_call(s->node.cluster, collector_find, s) < 0)
             return;
         if (!is_away(s->query.result))

@@ -44,6 +44,7 @@ struct trade_search {
     struct live_query query;
     size_t at, end; /* the running query has yet to pass trade[at] to trade[end - 1] */
     size_t passed;  /* the number of stored events in a row that were near none of the trades */
+    bool has_met;   /* the search has been given a stored event */
     struct trades_known known; /* the answer */
 };
 

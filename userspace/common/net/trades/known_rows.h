@@ -34,7 +34,8 @@ struct row_digest {
 
 struct rows_span {
     uint64_t first_ns, last_ns;
-    /* If bar_ns is not 0 and the span has more events than `rows`, the node counts the distinct
+    /* If the span has at most `rows` events, its count may be any number from theirs to `rows`.
+     * If bar_ns is not 0 and the span has more events than `rows`, the node counts the distinct
      * times of the bars of this length. */
     uint64_t bar_ns, rows;
     /* The sum of those rows' row_digest.contents. If the distinct times equal `rows`, but their
