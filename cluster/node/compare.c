@@ -28,6 +28,7 @@
 #include "base/thread/thread.h"
 #include "cluster/disk/tiers.h"
 #include "cluster/raft/consensus.h"
+#include "cluster/read/packed_event.h"
 
 #define COMPARE_NS_MAX (CLUSTER_FORWARD_MS * NS_PER_MS)
 #define READ_NS_MAX    (1 * NS_PER_S) /* when the node ends, for the remaining comparisons */
@@ -50,6 +51,7 @@ struct comparer {
     uint64_t begins;           /* the reader was told that the log begins there */
     uint64_t history;          /* of the log, when the reader was opened */
     /* Allocated with the reader. */
+    struct packed_events *packed;
     void *buf; /* LOG_RECORD_BYTES_MAX */
     struct event_meaning *first, *now;
     struct block_view block;     /* in it */
@@ -76,29 +78,24 @@ static int open_reader(struct comparer *p, uint64_t history)
         return -ENOMEM;
     assert(p->reader == NULL || p->history != history);
     log_reader_close(p->reader);
+    packed_events_close(p->packed);
     p->reader = NULL;
+    p->packed = NULL;
     p->index = 0;
     p->history = history;
-    e = log_reader_open(&p->reader, dir);
+    e = packed_events_open(&p->packed, dir) ?: log_reader_open(&p->reader, dir);
     if (e == 0) /* other receipts wait for this thread, so the producer has to ask again */
         log_reader_do_not_wait(p->reader);
     return e;
 }
 
-/* Gets the block at index into p->block. For several events of one block, it is there already. */
-static int read_block(struct comparer *p, uint64_t index)
+/* Gets the block at index into p->block. */
+static int read_block(struct comparer *p, uint64_t index, uint64_t committed)
 {
-    uint64_t history = cluster_history(p->c), committed = cluster_commit_index(p->c);
     struct log_record record;
     const void *payload;
-    int e = 0;
+    int e;
 
-    if (index < cluster_first_index(p->c) || index > committed)
-        return -EAGAIN;
-    if (p->reader == NULL || p->history != history)
-        e = open_reader(p, history);
-    if (e < 0 || p->index == index)
-        return e;
     assert(p->reader != NULL && index <= committed);
     p->index = 0;
     log_reader_bound(p->reader, committed);
@@ -106,11 +103,40 @@ static int read_block(struct comparer *p, uint64_t index)
     if (e == 0 &&
         (record.type != LOG_EVENTS || block_view(&p->block, payload, record.payload_bytes) < 0))
         return -EAGAIN;
-    if (cluster_history(p->c) != history) /* the record may have been cut while it was read */
-        return -EAGAIN;
     if (e == 0)
         p->index = index;
     return e;
+}
+
+/* Gets the event that came first. A local pack gives it alone. Otherwise, also after any error of
+ * the pack, it comes with its block, which stays for that block's other events. */
+static int read_first(struct comparer *p, const struct compare_event *now, struct wire *ret)
+{
+    const uint64_t history = cluster_history(p->c), committed = cluster_commit_index(p->c);
+    const uint64_t index = now->first_index;
+    bool is_packed = false;
+    int e = 0;
+
+    if (index < cluster_first_index(p->c) || index > committed)
+        return -EAGAIN;
+    if (p->reader == NULL || p->history != history)
+        e = open_reader(p, history);
+    if (e == 0 && p->index != index) {
+        is_packed = packed_events_get(p->packed, index, now->first_slot,
+                                      wire_init(now->data, now->bytes), ret) == 0;
+        e = is_packed ? 0 : read_block(p, index, committed);
+    }
+    if (cluster_history(p->c) != history) /* the record may have been cut while it was read */
+        return -EAGAIN;
+    if (e < 0 || is_packed)
+        return e;
+    assert(p->index == index);
+    if (now->first_slot >= p->block.header->events)
+        return -EAGAIN;
+    const struct block_desc *first = &p->block.desc[now->first_slot];
+
+    *ret = wire_init(p->block.payload + first->offset, first->bytes);
+    return 0;
 }
 
 /* --- comparing ----------------------------------------------------------------------------------
@@ -119,8 +145,8 @@ static int read_block(struct comparer *p, uint64_t index)
 static enum compare_answer compare_one(struct comparer *p, const struct compare_event *now)
 {
     static struct report_limit limit;
-    const struct block_desc *first;
-    int e = read_block(p, now->first_index);
+    struct wire first = { 0 };
+    int e = read_first(p, now, &first);
 
 #ifdef PLANT_MEANING_IS_BYTES
     return COMPARE_OTHER;
@@ -129,11 +155,9 @@ static enum compare_answer compare_one(struct comparer *p, const struct compare_
         report_every(&limit, 60 * NS_PER_S, REPORT_WARN, "compare",
                      "index %" PRIu64 " cannot be read, to compare an event with it: %s",
                      now->first_index, tiers_strerror(e));
-    assert(e < 0 || p->index == now->first_index);
-    if (e < 0 || now->first_slot >= p->block.header->events)
+    if (e < 0)
         return COMPARE_UNKNOWN;
-    first = &p->block.desc[now->first_slot];
-    if (event_meaning_read(p->first, p->block.payload + first->offset, first->bytes) < 0 ||
+    if (event_meaning_read(p->first, first.at, wire_left(&first)) < 0 ||
         event_meaning_read(p->now, now->data, now->bytes) < 0)
         return COMPARE_OTHER;
     switch (event_meaning_compare(p->first, p->now)) {
@@ -266,11 +290,14 @@ static void compare_main(void *arg)
     while (!thread_stops(&p->thread)) {
         const uint64_t begins = cluster_first_index(p->c);
 
-        if (begins != p->begins)
+        if (begins != p->begins) {
             log_reader_begin(p->reader, begins);
+            packed_events_rest(p->packed);
+        }
         p->begins = begins;
         if (compare_turn(p, &waits) == 0) {
             log_reader_rest(p->reader);
+            packed_events_rest(p->packed);
             compare_sleep(p, waits);
         }
     }
@@ -281,6 +308,7 @@ static void comparer_free(struct comparer *p)
     ring_fini(&p->c->compare.asked);
     ring_fini(&p->c->compare.answered);
     log_reader_close(p->reader);
+    packed_events_close(p->packed);
     wake_close(&p->wake);
     free(p->buf);
     free(p->first);

@@ -8,7 +8,8 @@
  * client (struct compare_link).
  *
  * Thread:  its own.
- * Memory:  a record and the meanings of two events, touched at the first question.
+ * Memory:  a record and the meanings of two events, touched at the first question; and that of
+ *          packed_event.h.
  * Limits:  COMPARE_NS_MAX, for an entry that this node does not have yet; when the node ends, a
  *          second more for all open questions.
  * Errors:  COMPARE_UNKNOWN, and a report.

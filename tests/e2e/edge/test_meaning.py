@@ -3,12 +3,14 @@
 Senders write a message in their own way: fields and attributes in another order, a price at another scale,
 defaults written out, an id that Sluice has assigned where their library puts it. Another value is a conflict.
 """
+import pathlib
 import random
 import socket
 import time
 
 import pytest
 
+from archive_rig import pack_versions
 from sluice_cluster import Cluster
 from sluice_node import Node, Stream, batch_bytes, ev, expect, expect_equal, field, fields_of, places, wait_until, wire
 
@@ -186,6 +188,32 @@ def test_stop():
     node.start()
     node.ledger()
     check_same(node.port, old[1], duplicate_of(place[1]), "after a start")
+
+
+def first_plain_index(of: Node) -> int:
+    return min(int(path.stem[-16:], 16) for path in pathlib.Path(of.data, "log").glob("0*.seg"))
+
+
+def test_packed() -> None:
+    """the first one may be in a stripe of a pack, and may have another symbol"""
+    old = [event("packed", n) for n in range(400)]
+    for n, e in enumerate(old):
+        e.symbol = "S%d" % (n % 7)
+    with Node("packed", log__segment_age_s_max=1, log__pack_after_s=0, log__pack_padded_after_s=0) as packing:
+        with Stream(packing.port) as s:
+            place = places(s.batch([e.SerializeToString() for e in old]), len(old))
+
+            def is_packed() -> bool:
+                s.batch([event("later", time.time_ns()).SerializeToString()])  # an old segment ends at a write
+                return bool(first_plain_index(packing) > place[-1][0])
+            wait_until(is_packed, "the events are packed")
+            expect(2 in pack_versions(packing.data), "a pack with stripes")
+            order = chance.sample(range(len(old)), 300)
+            expect_equal(places(s.batch([otherwise(old[n]) for n in order]), len(order)),
+                         [duplicate_of(place[n]) for n in order], "places")
+            old[5].symbol = "OTHER"
+            expect_equal(places(s.batch([otherwise(old[5])]), 1), [(0, 0, wire.ID_CONFLICT)], "another symbol")
+        check_same(packing.port, old[3], duplicate_of(place[3]), "packed")
 
 
 # --- three ----------------------------------------------------------------------------------------
