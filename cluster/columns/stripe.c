@@ -130,8 +130,11 @@ static void take_chunks(struct opening *o)
         c->is_bad |= k->runs == 0 || s->symbols == 0;
     }
     for (uint32_t k = 0; !c->is_bad && k < s->chunks; k++)
-        for (uint32_t i = 0, symbol = 0; i < s->chunk[k].runs; i++)
-            run++->symbol = (uint16_t)(symbol += (uint32_t)stripe_take(c, s->symbols - 1 - symbol));
+        for (uint32_t i = 0, symbol = 0; i < s->chunk[k].runs; i++, run++) {
+            symbol += (uint32_t)stripe_take(c, s->symbols - 1 - symbol);
+            assert(run < s->runs + o->runs);
+            run->symbol = (uint16_t)symbol;
+        }
     run = s->runs;
     for (struct stripe_chunk *k = s->chunk; k < s->chunk + s->chunks; rows += k++->rows) {
         for (uint32_t i = 0; i < k->runs; i++, k->rows += run++->rows) {

@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <valgrind/callgrind.h>
 
 #include "audit/tree/merkle.h"
@@ -26,6 +27,7 @@
 #include "store/event_out.h"
 #include "store/state/apply.h"
 #include "query/index/make.h"
+#include "query/index/stripes.h"
 #include "tests/instructions/fake_ring.h"
 #include "tests/instructions/wrap.h"
 #include "tests/lib/http_rig.h"
@@ -308,6 +310,7 @@ static void count_index(const char *dir)
 {
     const int fd = open(dir, O_RDONLY | O_DIRECTORY);
     struct index_maker maker = { 0 };
+    struct file_pace pace = { .piece_bytes = 1u << 20 };
     struct sealed_list list;
     struct index *index;
     size_t bytes;
@@ -319,6 +322,12 @@ static void count_index(const char *dir)
     work(INDEXER, false);
     check(index_take(&index, image, bytes) == 0, "the index is not valid");
     report("index", index->header.events);
+    work(INDEXER, true);
+    check(index_append_stripes(fd, &list.at[0], index->header, memfd_create("index", 0), &pace) ==
+              0,
+          "no stripes were made");
+    work(INDEXER, false);
+    report("index_stripes", index->header.events);
 }
 
 /* The lanes use AVX2 here, so they are counted as instructions. */
@@ -356,8 +365,9 @@ static void count_pack(const char *dir)
 
     check(disk_real_open_beside(&d, dir) == 0, "no log");
     work(counted = PACKER, true);
-    check(pack_writer_open(&w, &sink, PACK_RIG_KEY, NULL, error) == 0 &&
-              pack_segments(w, d, 1, UINT64_MAX, 0, NULL, NULL, &last) == 0 &&
+    check(pack_writer_open(&w, &sink, PACK_RIG_KEY, NULL, error) == 0, error);
+    pack_writer_use_stripes(w, 0);
+    check(pack_segments(w, d, 1, UINT64_MAX, 0, NULL, NULL, &last) == 0 &&
               pack_writer_finish(w, &range) == 0,
           "no pack was made");
     work(PACKER, false);

@@ -540,7 +540,8 @@ def test_archived(commit, source):
 @pytest.mark.parametrize("source", ["data", "backup", "bucket"])
 def test_stripes(commit: str, source: str) -> None:
     """the same for packs with stripes"""
-    opens_and_is_restored(*unpacked(commit, "stripes"), source)
+    home, expected = unpacked(commit, "stripes")
+    opens_and_is_restored(home, expected, source)
 
 
 def opens_and_is_restored(home: str, expected: dict[str, Any], source: str) -> None:

@@ -95,8 +95,11 @@ static void put_any_fields(struct buffer *b, const struct style *s, bool is_deta
         put_varint(b, field << 3 | type, s);
         if (type == WIRE_VARINT || type == WIRE_LENGTH)
             put_varint(b, type == WIRE_VARINT ? any_number() : bytes, s);
-        for (uint64_t i = 0; type != WIRE_VARINT && i < bytes; i++)
-            buffer_put(b, &(uint8_t){ (uint8_t)below(field % 8 == 1 ? 2 : 256) }, 1);
+        for (uint64_t i = 0; type != WIRE_VARINT && i < bytes; i++) {
+            const uint8_t byte = (uint8_t)below(field % 8 == 1 ? 2 : 256);
+
+            buffer_put(b, &byte, 1);
+        }
     }
 }
 

@@ -156,7 +156,7 @@ static int read_stripe(void *arg, void *buf, size_t bytes, uint64_t offset)
             const size_t here = MIN(bytes, INDEX_ROOM - offset % INDEX_ROOM);
 
             part[n] = (struct iovec){ to, here };
-            part[n + 1] = (struct iovec){ end, here < bytes ? sizeof end : 0 };
+            part[n + 1] = (struct iovec){ &end[0], here < bytes ? sizeof end : 0 };
             all += (ssize_t)(here + part[n + 1].iov_len);
             to += here;
             offset += here;
