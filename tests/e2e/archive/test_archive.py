@@ -112,7 +112,8 @@ def test_damage_before_freeing():
     node.configure({**node.keys, "archive.local_bytes_max": "1KiB"})
     with node:
         freed(node, last)
-        expect_equal(node.cli("query").stdout.count(b"\n"), 1600, "events")
+        for order in "oldest", "log":  # only a reader in the order of the log downloads whole packs
+            expect_equal(node.cli("query", "--order", order).stdout.count(b"\n"), 1600, "events")
         well(node)
         said = node.said()
         min(bucket.glob("packs/%020d-*-c1.pack" % 1)).write_bytes(b"")
