@@ -149,6 +149,8 @@ class Bench:
 
     def run(self) -> bool:
         is_right = True
+        if not self.options.commands:
+            print("note DuckDB has version %s." % self.call("version"))
         for state in self.options.state:
             node = node_in(state, self.home, list(self.files), self.options.events)
             if self.options.commands:

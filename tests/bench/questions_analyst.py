@@ -19,6 +19,7 @@ from typing import IO, Any
 from urllib.parse import urlencode
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../userspace/python"))
+import duckdb
 import pyarrow as pa
 
 import sluice
@@ -130,7 +131,8 @@ def time_duckdb(home: str, name: str, subjects: Subjects, runs: int) -> list[flo
     return seconds
 
 
-CALLS: dict[str, Callable[..., object]] = {"make": make, "time_sluice": time_sluice, "time_duckdb": time_duckdb}
+CALLS: dict[str, Callable[..., object]] = {"make": make, "time_sluice": time_sluice, "time_duckdb": time_duckdb,
+                                           "version": lambda home: duckdb.__version__}
 
 for line in sys.stdin:
     call, *arguments = json.loads(line)

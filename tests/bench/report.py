@@ -163,6 +163,13 @@ SINGLES = [Contender("sluice", "single", "Sluice, single events"),
 OVER_SAME_JOB = "events_per_s_batch_sustained_nats_ids"
 OVER_OPAQUE = "events_per_s_batch_sustained_nats_sync"
 
+ASKED = "questions_generated_2000_files_%s_command_%s"
+QUESTIONS = {"rare": "trades of a rare symbol", "busiest": "trades of the busiest symbol",
+             "watch_list": "trades of 500 symbols", "large": "the largest 1 % of the trades", "trades": "all trades",
+             "day_bars": "daily bars", "minute_bars": "minute bars", "second_bars": "second bars",
+             "bid_bars": "minute bars of bids", "with_quote": "all trades with their quotes",
+             "parquet": "export as Parquet", "csv": "export as CSV", "json": "export as JSON"}
+
 SECTIONS = [
     Section("Throughput", """
         Three Sluice nodes and three servers of NATS JetStream get the same trades at their leader, over loopback. Each
@@ -284,7 +291,17 @@ SECTIONS = [
                 MILLION),
         ]),
     ]),
-    Section("Queries", """
+    Section("Queries beside DuckDB", """
+        `sluice query` writes Arrow from 8 million packed trades and quotes of 2,000 symbols, and DuckDB makes an Arrow
+        table from its own tables. A figure is DuckDB's best time over Sluice's, so above 1 Sluice is faster. Both get
+        10 ms added, which starting a command may cost.""", [
+        Part("questions", "questions", [
+            Row(ASKED % ("packed", "mean_of_10"), "**geometric mean of the first ten questions**", RATIO),
+            Row(ASKED % ("new", "mean_of_10"), "the same before the events are packed", RATIO),
+            *(Row(ASKED % ("packed", name + "_ratio"), words, RATIO) for name, words in QUESTIONS.items()),
+        ]),
+    ]),
+    Section("Small queries", """
         The queries use an open connection, and a log in the page cache. It has trades of one day in 200
         symbols, with UUIDs as ids. Times are medians of many queries.""", [
         Part("query", "query SLUICE_BENCH_EVENTS=3000000", [
@@ -370,11 +387,11 @@ There are [many more benchmarks](../design/testing.md#benchmarks).
   causes latency spikes at multiples of 100 ms, because disk requests count against its quota for each such period.
   That hits single events much more than batches. The bench `steady` shows whether a machine stalls like this.
   On such a host, `pipeline.group_commit_us: 1700` can shorten the slowest receipts, and raises the median.
-- One thread runs each query. Packed events come more slowly, although the [pool](../operate/jobs.md#the-pool) helps
-  to unpack them. A rare symbol takes longest, because all events between its own are unpacked.
+- A query uses at most three threads of the [pool](../operate/jobs.md#the-pool). Some events are
+  [read one by one](../design/columns.md#known-limits), such as those in packs of release 0.8.
 - Late events cost more CPU time as the archive grows: `tests/bench/archive.py growth` shows how much.
-- An event that comes again in another encoding is compared with the stored one, for which a whole block is read. That
-  is far slower in random order than in that of the log. When the queue is full, events are refused as OVERLOADED.
+- An event that comes again in another encoding is compared with the stored one, for which a block or a chunk is read.
+  That is far slower in random order than in that of the log. When the queue is full, events are refused as OVERLOADED.
 """
 
 PARTS = {part.name: part for parts in (*(section.parts for section in SECTIONS), COMPARISONS) for part in parts}
