@@ -6,13 +6,11 @@
 #include <assert.h>
 #include <sys/param.h>
 
+#include "cluster/columns/numbers_wide.h"
+
 #define WIDTH_LOADED_MAX 56u /* one load of 8 bytes has such a code at any bit, or one of 64 bits */
 
-enum form { FORM_PLAIN, FORM_SIGNED_STEPS, FORM_RISING_STEPS, FORMS };
-
 static unsigned bits_of(uint64_t x) { return x != 0 ? 64 - (unsigned)__builtin_clzll(x) : 0; }
-
-static uint64_t mask_of(unsigned width) { return width < 64 ? (1ull << width) - 1 : UINT64_MAX; }
 
 /* --- packing ---------------------------------------------------------------------------------- */
 
@@ -61,23 +59,24 @@ static uint64_t find_unit(const uint64_t *value, uint32_t n, uint64_t lowest, ui
     return unit;
 }
 
-static inline uint64_t code_of(enum form form, uint64_t x, uint64_t before, uint64_t range)
+static inline uint64_t code_of(enum numbers_form form, uint64_t x, uint64_t before, uint64_t range)
 {
     const uint64_t step = x - before;
 
-    if (form == FORM_SIGNED_STEPS)
+    if (form == NUMBERS_SIGNED_STEPS)
         return step << 1 ^ -(step >> 63);
-    return form == FORM_PLAIN ? x : step + (x < before ? range + 1 : 0);
+    return form == NUMBERS_PLAIN ? x : step + (x < before ? range + 1 : 0);
 }
 
 struct choice {
-    enum form form;
+    enum numbers_form form;
     unsigned width, exceptions;
     uint64_t bits;
 };
 
 /* count: the codes by their number of bits. */
-static void try_widths(struct choice *best, enum form form, const uint16_t count[65], uint32_t n)
+static void try_widths(struct choice *best, enum numbers_form form, const uint16_t count[65],
+                       uint32_t n)
 {
     unsigned top = 64, exceptions = 0;
     uint64_t higher_bits = 0;
@@ -98,22 +97,23 @@ static void try_widths(struct choice *best, enum form form, const uint16_t count
 static struct choice choose(const uint64_t *x, uint32_t n, uint64_t range)
 {
     struct choice best = { .bits = UINT64_MAX };
-    uint16_t count[FORMS][65] = { { 0 } };
+    uint16_t count[NUMBERS_FORMS][65] = { { 0 } };
     uint64_t before = 0;
 
     for (uint32_t i = 0; i < n; before = x[i++]) {
 #pragma GCC unroll 3
-        for (enum form form = 0; form < FORMS; form++)
+        for (enum numbers_form form = 0; form < NUMBERS_FORMS; form++)
             count[form][bits_of(code_of(form, x[i], before, range))]++;
     }
-    for (enum form form = 0; form < (range <= INT64_MAX ? FORMS : FORM_RISING_STEPS); form++)
+    for (enum numbers_form form = 0;
+         form < (range <= INT64_MAX ? NUMBERS_FORMS : NUMBERS_RISING_STEPS); form++)
         try_widths(&best, form, count[form], n);
     return best;
 }
 
 static uint8_t *put_codes(uint8_t *to, const uint64_t *code, uint32_t n, unsigned width)
 {
-    const uint64_t mask = mask_of(width);
+    const uint64_t mask = numbers_mask(width);
     uint64_t word = 0;
     unsigned used = 0;
 
@@ -178,6 +178,7 @@ struct numbers numbers_begin(struct stripe_cursor *c)
     if (head.unit != 0)
         head.range = stripe_take(c, (UINT64_MAX - head.lowest) / head.unit);
     head.highest = head.lowest + head.unit * head.range;
+    head.is_wide = head.unit != 0 && numbers_wide_works();
     return head;
 }
 
@@ -191,7 +192,7 @@ __attribute__((always_inline)) static inline void get_codes_of(unsigned width, c
             uint64_t word;
 
             memcpy(&word, from + i * width / 8, sizeof word);
-            ret[i] = word >> i * width % 8 & mask_of(width);
+            ret[i] = word >> i * width % 8 & numbers_mask(width);
         }
     }
 }
@@ -216,22 +217,22 @@ static void get_codes(const uint8_t *from, uint32_t n, unsigned width, uint64_t 
         uint64_t word;
 
         memcpy(&word, from + bit / 8, sizeof word);
-        ret[i] = word >> bit % 8 & mask_of(width);
+        ret[i] = word >> bit % 8 & numbers_mask(width);
     }
 }
 
 /* Turns the codes into numbers. One that is out of range becomes the highest, which costs less than
  * a check, and only a forged stripe has one. */
-__attribute__((always_inline)) static inline void get_numbers(enum form form, struct numbers head,
-                                                              uint32_t n, uint64_t *code)
+__attribute__((always_inline)) static inline void
+get_numbers(enum numbers_form form, struct numbers head, uint32_t n, uint64_t *code)
 {
     uint64_t x = 0;
 
 #pragma GCC unroll 8
     for (uint32_t i = 0; i < n; i++) {
-        if (form == FORM_PLAIN) {
+        if (form == NUMBERS_PLAIN) {
             x = code[i];
-        } else if (form == FORM_SIGNED_STEPS) {
+        } else if (form == NUMBERS_SIGNED_STEPS) {
             x += (uint64_t)wire_unzigzag(code[i]);
         } else {
             x += code[i];
@@ -241,9 +242,20 @@ __attribute__((always_inline)) static inline void get_numbers(enum form form, st
     }
 }
 
+static void get_values(enum numbers_form form, const struct numbers *head, uint32_t n,
+                       uint64_t *code)
+{
+    if (form == NUMBERS_PLAIN)
+        get_numbers(NUMBERS_PLAIN, *head, n, code);
+    else if (form == NUMBERS_SIGNED_STEPS)
+        get_numbers(NUMBERS_SIGNED_STEPS, *head, n, code);
+    else
+        get_numbers(NUMBERS_RISING_STEPS, *head, n, code);
+}
+
 void numbers_unpack(struct stripe_cursor *c, const struct numbers *head, uint32_t n, uint64_t *ret)
 {
-    const enum form form = (enum form)stripe_take(c, FORMS - 1);
+    const enum numbers_form form = (enum numbers_form)stripe_take(c, NUMBERS_FORMS - 1);
     const unsigned width = (unsigned)stripe_take(c, 64);
     const uint64_t exceptions = stripe_take(c, width < 64 ? n : 0);
     const uint8_t *codes = stripe_take_bytes(c, (n * width + 7) / 8);
@@ -251,15 +263,10 @@ void numbers_unpack(struct stripe_cursor *c, const struct numbers *head, uint32_
     assert(head->unit != 0 && n > 0 && n <= STRIPE_CHUNK_ROWS);
     if (codes == NULL)
         return;
-    get_codes(codes, n, width, ret);
+    (head->is_wide ? numbers_wide_codes : get_codes)(codes, n, width, ret);
     for (uint64_t i = 0, row = 0; i < exceptions; i++) {
         row += stripe_take(c, n - 1 - row);
         ret[row] |= stripe_take(c, UINT64_MAX) << width;
     }
-    if (form == FORM_PLAIN)
-        get_numbers(FORM_PLAIN, *head, n, ret);
-    else if (form == FORM_SIGNED_STEPS)
-        get_numbers(FORM_SIGNED_STEPS, *head, n, ret);
-    else
-        get_numbers(FORM_RISING_STEPS, *head, n, ret);
+    (head->is_wide ? numbers_wide_values : get_values)(form, head, n, ret);
 }

@@ -24,6 +24,7 @@ uint8_t *numbers_pack(uint8_t to[NUMBERS_BYTES_MAX], const uint64_t *value, uint
 struct numbers {
     uint64_t lowest, unit, highest; /* unit 0: all are the same */
     uint64_t range;
+    bool is_wide; /* the processor unpacks eight at a time */
 };
 
 /* Reads the beginning. */

@@ -10,12 +10,13 @@
 #include "cluster/columns/stripe_reader.h"
 
 #define SLAB_BYTES (112u << 10) /* so that malloc() does not map each one anew */
+#define LINE_BYTES 64u          /* a wide store is slow if it spans two lines of the cache */
 
 /* Memory that is given out in pieces, and taken back all at once. */
 struct slab {
     struct slab *next;
     size_t used, room;
-    uint64_t data[];
+    _Alignas(LINE_BYTES) uint8_t data[];
 };
 
 static const uint64_t zero[1 + STRIPE_SLACK_BYTES / sizeof(uint64_t)];
@@ -61,12 +62,12 @@ static void *take_memory(struct stripe_reader *r, size_t bytes)
 {
     struct slab *s = r->slab;
 
-    bytes = roundup(bytes, sizeof *s->data);
+    bytes = roundup(bytes, LINE_BYTES);
     if (s == NULL || s->used + bytes > s->room) {
         struct slab **next = s != NULL ? &s->next : &r->slabs, *old = *next;
 
         if (old == NULL || old->room < bytes) {
-            if ((s = malloc(sizeof *s + MAX(bytes, SLAB_BYTES))) == NULL)
+            if ((s = aligned_alloc(LINE_BYTES, sizeof *s + MAX(bytes, SLAB_BYTES))) == NULL)
                 return NULL;
             *s = (struct slab){ old != NULL ? old->next : NULL, 0, MAX(bytes, SLAB_BYTES) };
             r->slabs_bytes += s->room - (old != NULL ? old->room : 0);
@@ -78,7 +79,7 @@ static void *take_memory(struct stripe_reader *r, size_t bytes)
     }
     s->used += bytes;
     assert(s->used <= s->room);
-    return (uint8_t *)s->data + s->used - bytes;
+    return s->data + s->used - bytes;
 }
 
 static void *take_zeros(struct stripe_reader *r, size_t bytes)

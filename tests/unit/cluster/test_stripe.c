@@ -42,8 +42,9 @@ static void test_numbers_of_any_shape_come_back(void **state)
             value[i] = base + unit * x;
         }
         struct stripe_cursor c = { .left = { bytes, numbers_pack(bytes, value, n) } };
-        const struct numbers head = numbers_begin(&c);
+        struct numbers head = numbers_begin(&c);
 
+        head.is_wide &= round % 2 == 0; /* both ways, if the processor has both */
         for (uint32_t i = 0; i < n; i++)
             again[i] = head.lowest;
         if (head.unit != 0)
