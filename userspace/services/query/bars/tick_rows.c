@@ -39,7 +39,7 @@ struct folding {
 
 /* Some rows of one period. */
 struct sum {
-    struct bar_price open, close;
+    const struct scan_row *open, *close;
     __int128 high, low;
     uint64_t ticks;
 };
@@ -146,16 +146,34 @@ struct summed {
     struct stripe_vector size, size_scale, sequence;
 };
 
+static inline bool is_before(const struct summed *v, const struct scan_row *a,
+                             const struct scan_row *b)
+{
+    return __builtin_expect(a->time_ns != b->time_ns, 1)
+               ? a->time_ns < b->time_ns
+               : stripe_value(&v->sequence, a->row) < stripe_value(&v->sequence, b->row);
+}
+
+__attribute__((always_inline)) static inline struct bar_price
+bar_price_of(const struct folding *f, const struct summed *v, const struct scan_row *row,
+             bool is_quote)
+{
+    struct bar_price p = { .ns = row->time_ns,
+                           .sequence = stripe_value(&v->sequence, row->row),
+                           .source = f->detail.source,
+                           .venue = f->venue };
+
+    (void)price_of(f, row, is_quote, &p.price);
+    return p;
+}
+
 __attribute__((always_inline)) static inline void sum_up(struct sum *s, const struct summed *v,
                                                          const struct scan_row *row, __int128 price)
 {
-    const uint64_t ns = row->time_ns, sequence = stripe_value(&v->sequence, row->row);
-
-    if (__builtin_expect(ns <= s->open.ns, 0) && (ns < s->open.ns || sequence < s->open.sequence))
-        s->open.price = price, s->open.ns = ns, s->open.sequence = sequence;
-    if (__builtin_expect(ns > s->close.ns, 1) ||
-        (ns == s->close.ns && sequence >= s->close.sequence))
-        s->close.price = price, s->close.ns = ns, s->close.sequence = sequence;
+    if (__builtin_expect(!is_before(v, row, s->close), 1))
+        s->close = row;
+    else if (is_before(v, row, s->open))
+        s->open = row;
     s->high = MAX(s->high, price);
     s->low = MIN(s->low, price);
     s->ticks++;
@@ -170,27 +188,26 @@ add_period(struct folding *f, const struct scan_row **at, const struct scan_row 
                               .size_scale = f->field[TRADE(size_scale)],
                               .sequence = f->field[is_quote ? QUOTE(sequence) : TRADE(sequence)] };
     const struct scan_row *row = (*at)++;
-    struct bar_price first = { .ns = row->time_ns, .source = f->detail.source, .venue = f->venue };
+    const uint64_t ns = row->time_ns;
     struct decimal_sum volume = { 0, 0 };
     struct bar *b;
+    __int128 price;
     int e;
 
-    if (!price_of(f, row, is_quote, &first.price))
+    if (!price_of(f, row, is_quote, &price))
         return 0;
-    if ((e = ticks_find_bar(m, f->detail.symbol, f->calendar, first.ns, first.ns, &b)) <= 0)
+    if ((e = ticks_find_bar(m, f->detail.symbol, f->calendar, ns, ns, &b)) <= 0)
         return e;
     if (b->currency != f->currency && (e = making_currency(m, b, f->currency)) < 0)
         return e;
-    first.sequence = stripe_value(&v.sequence, row->row);
-    const struct period p = period_around(m, first.ns);
+    const struct period p = period_around(m, ns);
     struct turnover *const turnover =
         !is_quote && m->set.has_turnover ? bar_turnover(&m->set, b) : NULL;
-    struct sum s = { first, first, first.price, first.price, 0 };
+    struct sum s = { row, row, price, price, 0 };
 
     for (; row < end && row->time_ns - p.from_ns < p.until_ns - p.from_ns; row++) {
         const uint64_t size = is_quote ? 0 : stripe_value(&v.size, row->row);
         const unsigned scale = is_quote ? 0 : (unsigned)stripe_value(&v.size_scale, row->row);
-        __int128 price;
 
         if (!price_of(f, row, is_quote, &price))
             continue;
@@ -206,7 +223,8 @@ add_period(struct folding *f, const struct scan_row **at, const struct scan_row 
     b->trades += s.ticks;
     decimal_join(&b->volume, &volume);
     bar_add_high_low(b, s.high, s.low);
-    return bar_add_open_close(&m->set, b, s.open, s.close);
+    return bar_add_open_close(&m->set, b, bar_price_of(f, &v, s.open, is_quote),
+                              bar_price_of(f, &v, s.close, is_quote));
 }
 
 static int add_trades(struct folding *f, const struct scan_row *row, const struct scan_row *end)
