@@ -215,14 +215,21 @@ static void choose(struct question *q, const struct style *s, uint64_t records)
         assert_int_equal(watch_list_add(&q->watch, name, strlen(name)), 0);
     }
     watch_list_end(&q->watch, r);
-    if (below(3) == 0)
-        strcpy(r->pattern,
-               PICK("{\"size\":[{\"numeric\":[\">=\",5]}]}",
-                    "{\"venue\":[\"XNYS\"],\"price\":[{\"numeric\":[\"<\",50]}]}",
-                    "{\"$or\":[{\"symbol\":[{\"prefix\":\"S1\"}]},{\"bidSize\":[{\"numeric\":[\"<"
-                    "\",99]}]}]}",
-                    "{\"risk\":[{\"numeric\":[\">\",1]}]}", "{\"id\":[{\"suffix\":\"7\"}]}",
-                    "{\"attributes\":{\"k\":[{\"exists\":false}]},\"source\":[\"feed\"]}"));
+    if (below(2) == 0)
+        strcpy(
+            r->pattern,
+            PICK(
+                "{\"size\":[{\"numeric\":[\">=\",5]}]}",
+                "{\"venue\":[\"XNYS\"],\"price\":[{\"numeric\":[\"<\",50]}]}",
+                "{\"$or\":[{\"symbol\":[{\"prefix\":\"S1\"}]},{\"bidSize\":[{\"numeric\":[\"<"
+                "\",99]}]}]}",
+                "{\"price\":[{\"numeric\":[\">\",10.1,\"<=\",101.25]},10.05,102]}",
+                "{\"price\":[{\"anything-but\":[101,10.2]}],\"size\":[0.05,{\"numeric\":[\">\",1]}]"
+                "}",
+                "{\"bidPrice\":[{\"exists\":false},{\"numeric\":[\"<\",9.95]}],\"sequence\":[3,4]}",
+                "{\"type\":[\"quote\"],\"askPrice\":[{\"numeric\":[\">\",-1e40,\"<\",100.5]}]}",
+                "{\"risk\":[{\"numeric\":[\">\",1]}]}", "{\"id\":[{\"suffix\":\"7\"}]}",
+                "{\"attributes\":{\"k\":[{\"exists\":false}]},\"source\":[\"feed\"]}"));
     choose_hidden(q, records, width_ns);
 }
 
@@ -281,6 +288,11 @@ static void ask(struct parts *p, struct question *q, bool uses_all_ways, struct 
     char error[ANSWER_ERROR_BYTES];
 
     assert_int_equal(export_open(&a.export, &options, r, out, error), 0);
+    if (!uses_all_ways && r->types_count == 0 && r->what != sluice_v1_QueryRequest_What_BARS &&
+        r->market == 0) { /* all types of the log, so that a pattern does not choose them */
+        memcpy(r->types, (const uint32_t[]){ 1, 2, 64 }, 3 * sizeof *r->types);
+        r->types_count = 3;
+    }
     sink.fields = uses_all_ways ? export_fields(a.export) : 0;
     sink.vectors = uses_all_ways && export_takes_vectors(a.export) ? on_vectors : NULL;
     while (result.cut) {

@@ -226,6 +226,47 @@ uint32_t pattern_fields(const struct pattern *p)
     return fields;
 }
 
+struct numbers_wanted {
+    int member;
+    bool (*each)(void *arg, const struct decimal *number);
+    void *arg;
+};
+
+static bool conditions_give_numbers(const struct condition *c, const struct numbers_wanted *w)
+{
+    for (; c != NULL; c = c->next) {
+        const bool is_range = c->kind == CONDITION_RANGE;
+
+        if (c->kind == CONDITION_BUT && !conditions_give_numbers(c->but, w))
+            return false;
+        if ((c->kind == CONDITION_NUMBER || (is_range && c->range.has_low)) &&
+            !w->each(w->arg, &c->range.low))
+            return false;
+        if (is_range && c->range.has_high && !w->each(w->arg, &c->range.high))
+            return false;
+    }
+    return true;
+}
+
+static bool object_gives_numbers(const struct pattern_object *o, const struct numbers_wanted *w)
+{
+    for (const struct pattern_field *f = o->fields; f != NULL; f = f->next)
+        if (f->member == w->member && !conditions_give_numbers(f->conditions, w))
+            return false;
+    for (const struct pattern_either *e = o->eithers; e != NULL; e = e->next)
+        for (const struct pattern_alternative *a = e->alternatives; a != NULL; a = a->next)
+            if (!object_gives_numbers(&a->object, w))
+                return false;
+    return true;
+}
+
+bool pattern_numbers_of(const struct pattern *p, unsigned member,
+                        bool (*each)(void *arg, const struct decimal *number), void *arg)
+{
+    assert(p->of == PATTERN_OF_EVENTS && !p->is_of_envelope);
+    return object_gives_numbers(&p->top, &(struct numbers_wanted){ (int)member, each, arg });
+}
+
 bool pattern_asks_for(const struct pattern *p, const char *member)
 {
     assert(p->of == PATTERN_OF_EVENTS);

@@ -18,6 +18,7 @@
 #include <stddef.h>
 #include <stdio.h>
 
+#include "base/json/json_number.h"
 #include "base/text_fault.h"
 #include "event/event_view.h"
 
@@ -52,6 +53,10 @@ uint32_t pattern_fields(const struct pattern *p);
  * given to each(), which returns false to say no. For PATTERN_OF_EVENTS alone. */
 bool pattern_texts_of(const struct pattern *p, const char *member,
                       bool (*each)(void *arg, const char *text, size_t bytes), void *arg);
+/* Gives each number with which it compares this member of an event's top (event_view.h), until
+ * each() returns false. Returns whether it has given all. For PATTERN_OF_EVENTS alone. */
+bool pattern_numbers_of(const struct pattern *p, unsigned member,
+                        bool (*each)(void *arg, const struct decimal *number), void *arg);
 /* Has its top exactly one field, and no $or? */
 bool pattern_has_one_field(const struct pattern *p);
 

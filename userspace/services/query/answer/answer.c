@@ -14,7 +14,7 @@
 #include "base/job/budget.h"
 #include "cluster/log/epoch.h"
 #include "cluster/disk/tiers.h"
-#include "pattern/pattern.h"
+#include "pattern/pattern_set.h"
 #include "query/answer/unreplaced.h"
 #include "query/bars/bars.h"
 #include "query/bars/dates.h"
@@ -154,6 +154,25 @@ static void take_symbols_of_pattern(struct asking *a)
         a->query.match = NULL;
 }
 
+/* If only built-in types can match, as for `size`, the query reads no others. */
+static void take_types_of_pattern(struct asking *a)
+{
+    static const char *const name[] = { [sluice_v1_EventType_TRADE] = "trade",
+                                        [sluice_v1_EventType_QUOTE] = "quote",
+                                        [sluice_v1_EventType_ORDERBOOK] = "orderbook",
+                                        [sluice_v1_EventType_BAR] = EXTRA_BAR_NAME };
+    const struct pattern *p = a->matcher.pattern;
+    struct query *q = &a->query;
+
+    if (q->types > 0 || a->request->market != sluice_v1_QueryRequest_Market_NO_MARKET ||
+        a->request->what >= sluice_v1_QueryRequest_What_BARS ||
+        pattern_may_match_type(p, EXTRA_OTHER_NAME))
+        return;
+    for (uint8_t type = sluice_v1_EventType_TRADE; type <= sluice_v1_EventType_BAR; type++)
+        if (pattern_may_match_type(p, name[type]))
+            q->type[q->types++] = type;
+}
+
 static int take_pattern(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
     const sluice_v1_QueryRequest *r = a->request;
@@ -167,9 +186,11 @@ static int take_pattern(struct asking *a, char error[ANSWER_ERROR_BYTES])
     a->query.match_arg = &a->matcher;
     const int e = matcher_init(&a->matcher, r->pattern, error);
 
-    if (e == 0)
-        take_symbols_of_pattern(a);
-    return e;
+    if (e < 0)
+        return e;
+    take_symbols_of_pattern(a);
+    take_types_of_pattern(a);
+    return 0;
 }
 
 static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])

@@ -9,6 +9,7 @@
 
 #include "base/alloc.h"
 #include "base/decimal.h"
+#include "base/utf8.h"
 #include "proto/event.pb.h"
 #include "query/engine/verdicts.h"
 #include "query/index/format/fields.h"
@@ -27,9 +28,10 @@ struct scanning {
     uint32_t withdrawals_n;
     const struct withdrawal **withdrawal; /* those that meet the stripe's records */
     uint8_t *is_watched;                  /* by symbol; NULL: all are */
+    uint32_t watched_first, watched_last; /* no symbol outside of these is watched */
     unsigned type;                        /* of the current chunk */
     uint8_t layout_flags[STRIPE_LAYOUTS_MAX];
-    uint8_t flags[STRIPE_CHUNK_ROWS];
+    uint8_t flags[STRIPE_CHUNK_ROWS + 16]; /* 16 zeros follow the chunk's rows */
 };
 
 /* --- the directory ---------------------------------------------------------------------------- */
@@ -67,6 +69,8 @@ static int find_watched(struct scanning *g)
     const struct query_name *name = query_symbols(g->query), *end = name + g->query->symbols;
     const bool is_sorted = query_has_watch_list(g->query);
 
+    g->watched_first = name == end ? 0 : UINT32_MAX;
+    g->watched_last = name == end ? UINT32_MAX : 0;
     if (name == end)
         return 0;
     if ((g->is_watched = calloc(t->symbols + 1, 1)) == NULL)
@@ -79,7 +83,11 @@ static int find_watched(struct scanning *g)
         while (i < t->symbols &&
                (order = stripe_compare_symbol(&t->symbol[i], name->text, bytes)) < 0)
             i++;
-        g->is_watched[i] |= order == 0;
+        if (order == 0) {
+            g->is_watched[i] = true;
+            g->watched_first = MIN(g->watched_first, i);
+            g->watched_last = MAX(g->watched_last, i);
+        }
         at = is_sorted ? i : 0;
     }
     return 0;
@@ -130,7 +138,8 @@ static bool wants_chunk(const struct scanning *g, const struct stripe_chunk *c)
     const struct query *q = g->query;
     bool is_watched = g->is_watched == NULL;
 
-    if (c->time_max < w->from_ns || c->time_min >= w->to_ns ||
+    if (c->time_max < w->from_ns || c->time_min >= w->to_ns || c->run[0].symbol > g->watched_last ||
+        c->run[c->runs - 1].symbol < g->watched_first ||
         (q->types > 0 && memchr(q->type, c->type, q->types) == NULL))
         return false;
     for (const struct stripe_run *run = c->run; !is_watched && run < c->run + c->runs; run++)
@@ -206,6 +215,7 @@ static bool mark_rows(struct scanning *g, uint8_t chunk)
     const uint32_t rows = s->stripe->chunk[chunk].rows;
     uint8_t all = g->layout_flags[layout->value[0]];
 
+    memset(g->flags + rows, 0, 16);
     if (layout->mask == 0)
         memset(g->flags, all, rows);
     for (uint32_t i = 0, n = layout->mask != 0 ? rows : 0; i < n; i++)
@@ -215,6 +225,17 @@ static bool mark_rows(struct scanning *g, uint8_t chunk)
             if (stripe_value(scale[k], i) > DECIMAL_SCALE_MAX)
                 all &= g->flags[i] &= (uint8_t)~ROW_IS_PLAIN;
     return (all & ROW_IS_PLAIN) != 0;
+}
+
+/* The first row from `row` on that the pattern does not leave out, or the chunk's end. */
+static inline uint32_t next_candidate(const struct scanning *g, uint32_t row)
+{
+    const uint8_t looked_at = ROW_MATCHES_NOT | g->scan->wish.keeps_unmatched;
+    unsigned skipped = (g->flags[row] & looked_at) == ROW_MATCHES_NOT ? 16 : 0;
+
+    for (; skipped == 16; row += skipped)
+        skipped = bytes16_first((bytes16_load(g->flags + row) & looked_at) != ROW_MATCHES_NOT);
+    return row;
 }
 
 /* Lists the rows of the wanted symbols, times and places that may match. Returns their number. */
@@ -229,29 +250,28 @@ list_rows(struct scanning *g, uint8_t chunk, bool is_bounded, bool is_judged, st
                                            : s->vector[chunk][STRIPE_ABSENT];
     const uint64_t from_ns = s->wish.from_ns, width_ns = s->wish.to_ns - from_ns;
     const uint32_t first = first_place(g, c->type), places = g->place_end - first;
-    const uint8_t keeps = s->wish.keeps_unmatched;
-    uint32_t n = 0, unmatched = 0;
+    uint32_t n = 0, candidates = 0, watched = 0, i = 0;
 
     for (const struct stripe_run *run = c->run; run < c->run + c->runs; run++) {
+        const uint32_t end = run->first + run->rows;
         const uint16_t symbol = run->symbol;
 
         if (g->is_watched != NULL && !g->is_watched[symbol])
             continue;
-        for (uint32_t i = run->first, end = i + run->rows; i < end; i++) {
-            const uint8_t flags = g->flags[i];
-
-            if (is_judged && (flags & (ROW_MATCHES_NOT | keeps)) == ROW_MATCHES_NOT) {
-                unmatched++;
-                continue;
-            }
+        watched += run->rows;
+        i = MAX(i, run->first);
+        for (; i < end; i++, candidates++) {
+            if (is_judged && (i = next_candidate(g, i)) >= end)
+                break;
             const uint64_t time_ns = stripe_value(&time, i);
             const uint32_t at = (uint32_t)stripe_value(&place, i);
 
-            ret[n] = (struct scan_row){ time_ns, (uint16_t)at, symbol, (uint16_t)i, chunk, flags };
+            ret[n] =
+                (struct scan_row){ time_ns, (uint16_t)at, symbol, (uint16_t)i, chunk, g->flags[i] };
             n += !is_bounded || ((time_ns - from_ns < width_ns) & (at - first < places));
         }
     }
-    s->unmatched += unmatched;
+    s->unmatched += watched - candidates;
     return n;
 }
 
@@ -347,7 +367,8 @@ static int scan_chunk(struct scanning *g, uint8_t chunk)
 
     if (!are_plain && (n = stripe_load(s->reader, s->input.source, chunk, UINT32_MAX)) < 0)
         return n;
-    if (g->pattern_fields != 0 && (n = verdicts_judge(s, chunk, g->is_watched, g->flags)) < 0)
+    if (g->pattern_fields != 0 &&
+        (n = verdicts_judge(s, chunk, g->pattern_fields, g->is_watched, g->flags)) < 0)
         return n;
     n = (int)(g->pattern_fields != 0 ? list_rows(g, chunk, true, true, row)
               : is_bounded           ? list_rows(g, chunk, true, false, row)

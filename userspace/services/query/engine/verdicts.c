@@ -10,6 +10,7 @@
 
 #include "pattern/pattern.h"
 #include "proto/event.pb.h"
+#include "query/engine/bands.h"
 #include "query/engine/filter.h"
 
 #define KEYS_MAX   3u
@@ -28,12 +29,14 @@ struct verdicts {
     struct known_verdict slot[1u << SLOT_BITS];
     uint32_t small_generation;
     uint8_t small[SMALL_KEYS]; /* by the only key, if that is below this limit; 0: not known */
+    struct bands bands;
+    uint64_t band[STRIPE_CHUNK_ROWS];
     struct event_view view;
 };
 
 /* The values that differ among the rows of a chunk. */
 struct keys {
-    const uint64_t *value[STRIPE_COLUMNS_MAX + 1];
+    const uint64_t *value[STRIPE_COLUMNS_MAX + 2];
     unsigned n;
     bool are_small;
     bool has_texts; /* whose values mean something else in the next chunk */
@@ -72,18 +75,38 @@ static void add_column(struct buffer *context, struct keys *keys, const struct s
 }
 
 /* A pattern cannot tell an absent field from one that is 0 or empty, so layouts do not matter. */
+static void add_columns(struct buffer *context, struct keys *keys, const struct scan *s,
+                        unsigned chunk, uint32_t fields)
+{
+    keys->n = 0;
+    keys->are_small = true;
+    keys->has_texts = false;
+    context->bytes = 0;
+    buffer_put(context, &s->stripe->chunk[chunk].type, 1);
+    buffer_put(context, &fields, sizeof fields);
+    for (unsigned c = STRIPE_FIELDS; c < s->stripe->columns; c++)
+        if ((s->stripe->column[c].bit & fields) != 0)
+            add_column(context, keys, &s->stripe->column[c], &s->vector[chunk][c]);
+    if ((fields & EVENT_TOP_BIT(sluice_v1_Event_timestamp_ns_tag)) != 0)
+        add_column(context, keys, &s->stripe->column[STRIPE_TIME], &s->vector[chunk][STRIPE_TIME]);
+}
+
+/* Bands take the place of the numbers, unless those are as quick. */
 static int find_keys(struct verdicts *v, const struct scan *s, unsigned chunk, uint32_t fields,
                      struct keys *ret)
 {
+    const struct matcher *m = s->wish.query->match_arg;
     struct buffer context = v->next_context;
 
-    context.bytes = 0;
-    buffer_put(&context, &s->stripe->chunk[chunk].type, 1);
-    for (unsigned c = STRIPE_FIELDS; c < s->stripe->columns; c++)
-        if ((s->stripe->column[c].bit & fields) != 0)
-            add_column(&context, ret, &s->stripe->column[c], &s->vector[chunk][c]);
-    if ((fields & EVENT_TOP_BIT(sluice_v1_Event_timestamp_ns_tag)) != 0)
-        add_column(&context, ret, &s->stripe->column[STRIPE_TIME], &s->vector[chunk][STRIPE_TIME]);
+    add_columns(&context, ret, s, chunk, fields);
+    if (v->bands.type != s->stripe->chunk[chunk].type)
+        bands_init(&v->bands, m->pattern, fields, s->stripe->chunk[chunk].type);
+    if ((ret->n > 1 || !ret->are_small) && v->bands.fields != 0) {
+        add_columns(&context, ret, s, chunk, fields & ~v->bands.fields);
+        bands_find(&v->bands, s, chunk, v->band);
+        ret->value[ret->n++] = v->band;
+        ret->are_small &= v->bands.keys <= SMALL_KEYS;
+    }
     v->next_context = v->context;
     v->context = context;
     if (context.failed)
@@ -172,14 +195,17 @@ static int judge(const struct judging *j, uint32_t first, uint32_t end, uint8_t 
     return 0;
 }
 
-int verdicts_judge(struct scan *s, uint8_t chunk, const uint8_t *is_watched, uint8_t *flags)
+int verdicts_judge(struct scan *s, uint8_t chunk, uint32_t fields, const uint8_t *is_watched,
+                   uint8_t *flags)
 {
     const struct stripe_chunk *c = &s->stripe->chunk[chunk];
-    struct judging j = { s, verdicts_fields(s->wish.query), { .are_small = true }, chunk, 0 };
+    struct judging j = { s, fields, .chunk = chunk };
     const bool reads_symbol = (j.fields & EVENT_TOP_BIT(sluice_v1_Event_symbol_tag)) != 0;
     int e;
 
     assert(j.fields != 0);
+    if (c->type != sluice_v1_EventType_TRADE && c->type != sluice_v1_EventType_QUOTE)
+        return 0;
     if (s->verdicts != NULL && s->verdicts->generation > UINT32_MAX - 2 * STRIPE_CHUNK_ROWS) {
         verdicts_close(s->verdicts);
         s->verdicts = NULL;

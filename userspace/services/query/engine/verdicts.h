@@ -16,7 +16,8 @@ uint32_t verdicts_fields(const struct query *q);
 
 /* Adds ROW_MATCHES or ROW_MATCHES_NOT to the flags of a chunk's plain rows, unless their symbol is
  * not watched. Those fields are loaded. A scan keeps its pattern until it frees s->verdicts. */
-int verdicts_judge(struct scan *s, uint8_t chunk, const uint8_t *is_watched, uint8_t *flags);
+int verdicts_judge(struct scan *s, uint8_t chunk, uint32_t fields, const uint8_t *is_watched,
+                   uint8_t *flags);
 void verdicts_close(struct verdicts *v); /* safe on NULL */
 
 #endif
