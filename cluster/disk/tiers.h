@@ -32,6 +32,7 @@
 struct keyring;
 struct pack_writer;
 struct sealed_segment;
+struct stripe_extent;
 struct segment;
 
 /* The keys and hooks that the process gives this layer. Every member may be NULL. */
@@ -50,8 +51,11 @@ struct tiers_access {
     void (*announce)(void *arg, const char *locator, size_t bytes, uint64_t offset);
     /* That frame has failed its check, so no cache should keep it. */
     void (*refused)(void *arg, const char *locator, uint64_t offset);
-    /* Adds the sections of a segment whose records were just written. dir: the log's directory. */
+    /* Adds the sections of a segment that was just begun. dir: the log's directory. */
     int (*describe)(void *arg, int dir, const struct sealed_segment *s, struct pack_writer *w);
+    /* Reads a stripe that was built of that segment before, as pack_offer_fn does. */
+    int (*stripe)(void *arg, int dir, const struct sealed_segment *s, uint32_t number,
+                  struct buffer *to, struct stripe_extent *ret);
     void *arg;
 };
 

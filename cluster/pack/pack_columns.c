@@ -10,7 +10,7 @@
 #include "cluster/log/record.h"
 #include "cluster/pack/pack_format.h"
 
-static struct pack_range empty_range(uint64_t first, const uint8_t before[SHA256_BYTES])
+struct pack_range pack_range_empty(uint64_t first, const uint8_t before[SHA256_BYTES])
 {
     struct pack_range r = { .first = first, .last = first - 1, .event_ns_min = UINT64_MAX };
 
@@ -102,7 +102,7 @@ static void put_block(struct pack_columns *c, const struct block_view *v, uint64
 
 void pack_columns_reset(struct pack_columns *c, uint64_t first, const uint8_t before[SHA256_BYTES])
 {
-    c->range = empty_range(first, before);
+    c->range = pack_range_empty(first, before);
     memcpy(c->end, c->begin, sizeof c->end);
 }
 
@@ -234,7 +234,7 @@ static bool find_columns(struct cursor *c, const uint8_t *plain, uint64_t plain_
 bool pack_rebuild(const struct pack_frame *f, const uint8_t *hash_key, pack_record_fn next,
                   void *arg, uint8_t *payloads, struct pack_record *ret)
 {
-    struct pack_range range = empty_range(f->range.first, f->range.before);
+    struct pack_range range = pack_range_empty(f->range.first, f->range.before);
     uint64_t offset = f->segment_offset;
     size_t used = 0;
 

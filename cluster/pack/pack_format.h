@@ -105,6 +105,8 @@ struct pack_columns {
     struct pack_range range;
 };
 
+/* A range without records, in front of `first`. */
+struct pack_range pack_range_empty(uint64_t first, const uint8_t before[SHA256_BYTES]);
 /* Empties the columns for a frame that begins at `first`. */
 void pack_columns_reset(struct pack_columns *c, uint64_t first, const uint8_t before[SHA256_BYTES]);
 /* Takes the digest in front of a record to the one behind it. */

@@ -1,6 +1,7 @@
 /*
  * pack_writer.c - compresses, encrypts and writes the pieces of a pack, and collects its directory.
- * The pool makes the frames or stripes of one segment side by side.
+ * The pool makes the frames or stripes of one segment side by side. A stripe that was offered is
+ * written as it is, and only its frames are worked out from the records.
  */
 #include "cluster/pack/pack_writer.h"
 
@@ -12,6 +13,7 @@
 #include "base/alloc.h"
 #include "base/job/pool.h"
 #include "cluster/columns/stripe_writer.h"
+#include "cluster/log/block_lean.h"
 #include "cluster/pack/pack_format.h"
 
 #define LEVEL 1 /* zstd's; level 3 saves only 2 % of the bytes of real ticks */
@@ -39,6 +41,19 @@ struct draft {
     uint8_t column[PACK_COLUMNS][PACK_FRAME_PLAIN_MAX];
 };
 
+/* The stripes that are offered for the last segment. Those that are taken precede its drafts. */
+struct offer {
+    pack_offer_fn get; /* NULL: there are no more */
+    void *arg;
+    uint32_t number;       /* of the next one */
+    struct stripe *stripe; /* whose records are coming; NULL: none */
+    struct buffer piece;
+    struct stripe_extent extent;
+    struct pack_frame frame[STRIPE_FRAMES_MAX];
+    unsigned frames;      /* with the open one */
+    size_t payload_bytes; /* of the open one */
+};
+
 struct pack_writer {
     struct byte_sink to;
     uint64_t bytes;
@@ -57,7 +72,8 @@ struct pack_writer {
     size_t segments_room, frames_room, sections_room;
     struct pack_range range; /* of the frames that were written */
 
-    bool uses_stripes, has_stripes;
+    bool uses_stripes, has_stripes, accepts_offers;
+    struct offer offer;
     uint32_t stripe_events_min;
     bool takes_records; /* into the last segment, which all drafts belong to */
     uint64_t next;      /* its next record, and the digest before that */
@@ -193,6 +209,18 @@ static int write_sections(struct pack_writer *w)
     return w->failed;
 }
 
+/* --- building frames and stripes -------------------------------------------------------------- */
+
+static bool frame_is_full(size_t records, size_t payload_bytes)
+{
+    return payload_bytes >= PACK_FRAME_PAYLOAD_BYTES || records >= PACK_FRAME_RECORDS_MAX;
+}
+
+static struct pack_extent extent_of(struct stripe_extent x)
+{
+    return (struct pack_extent){ .plain_bytes = x.bytes, .directory_bytes = x.directory_bytes };
+}
+
 static void make_frame(const struct pack_writer *w, struct draft *d)
 {
     struct pack_columns *c = &d->columns;
@@ -219,8 +247,7 @@ static void make_stripe(struct draft *d)
 
     d->failed = stripe_writer_end(d->stripe, &d->piece, &x);
     assert(d->failed < 0 || (x.bytes == d->piece.bytes && x.bytes <= STRIPE_BYTES_MAX));
-    d->extent =
-        (struct pack_extent){ .plain_bytes = x.bytes, .directory_bytes = x.directory_bytes };
+    d->extent = extent_of(x);
 }
 
 static void end_frame(struct draft *d)
@@ -304,6 +331,118 @@ static int open_draft(struct pack_writer *w)
     return 0;
 }
 
+/* Moves the chain and the segment's end past the record. */
+static void pass_record(struct pack_writer *w, const struct log_record *r, struct pack_range *frame)
+{
+    w->segment[w->directory.segments - 1].end_offset += record_bytes(r->payload_bytes);
+    w->next++;
+    pack_extend_chain(w->digest, r);
+    memcpy(frame->after, w->digest, SHA256_BYTES);
+}
+
+static int draft_record(struct pack_writer *w, const struct log_record *r, const void *payload)
+{
+    struct draft *d;
+
+    if (w->open == NULL && open_draft(w) < 0)
+        return w->failed;
+    d = w->open;
+    if (d->records == 0) {
+        d->segment_offset = w->segment[w->directory.segments - 1].end_offset;
+        pack_columns_reset(&d->columns, w->next, w->digest);
+    }
+    assert(!frame_is_full(d->records, d->payload_bytes));
+    d->record[d->records++] = *r;
+    if (r->payload_bytes > 0)
+        memcpy(d->payloads + d->payload_bytes, payload, r->payload_bytes);
+    d->payload_bytes += roundup(r->payload_bytes, 8);
+    pass_record(w, r, &d->columns.range);
+    if (!frame_is_full(d->records, d->payload_bytes))
+        return 0;
+    if (w->uses_stripes && (move_to_stripe(w, d) < 0 || !stripe_writer_is_full(d->stripe)))
+        return w->failed;
+    w->open = NULL;
+    pool_give(&w->queue);
+    return write_drafts(w, w->queue.slots - 1);
+}
+
+/* --- taking offered stripes ------------------------------------------------------------------- */
+
+static bool is_wanted(const struct pack_writer *w, const struct stripe *s)
+{
+    uint64_t payload_bytes = 0;
+
+    for (uint32_t i = 0; i + 1 < s->records; i++)
+        payload_bytes += s->record[i].payload_bytes;
+    /* The last condition keeps its frames within STRIPE_FRAMES_MAX. */
+    return s->first == w->next && (w->offer.number > 0 || s->events >= w->stripe_events_min) &&
+           !stripe_is_full(s->records - 1, 0, payload_bytes);
+}
+
+static void end_offered(struct offer *o)
+{
+    stripe_close(o->stripe);
+    o->stripe = NULL;
+    o->frames = 0;
+    o->piece.bytes = 0;
+}
+
+/* Gets the stripe that begins with the next record, or ends the offer. */
+static void begin_offered(struct pack_writer *w)
+{
+    struct offer *o = &w->offer;
+    const int e = o->get(o->arg, o->number, &o->piece, &o->extent);
+    const struct byte_source from = byte_source_memory(o->piece.data, o->piece.bytes, "a stripe");
+
+    assert(w->open == NULL && w->queue.tasks == 0 && (e < 0 || o->piece.bytes == o->extent.bytes));
+    if (e < 0 || stripe_open(&o->stripe, &from, o->extent) < 0 || !is_wanted(w, o->stripe)) {
+        end_offered(o);
+        o->get = NULL;
+    }
+    o->number++;
+}
+
+/* A stripe that was built without the hash key has not kept a block whole whose descriptors do not
+ * follow from its events. Such a block would not come back. */
+static bool offered_fits(const struct pack_writer *w, const struct log_record *r,
+                         const void *payload)
+{
+    const struct stripe_record *has = &w->offer.stripe->record[r->index - w->offer.stripe->first];
+    struct block_view v;
+
+    return has->term == r->term && has->time_ns == r->time_ns && has->type == r->type &&
+           has->payload_bytes == r->payload_bytes &&
+           (has->is_whole ||
+            (block_view(&v, payload, r->payload_bytes) == 0 && has->events == v.header->events &&
+             block_is_described(w->directory.hash_key, &v)));
+}
+
+static int take_record(struct pack_writer *w, const struct log_record *r, const void *payload)
+{
+    struct offer *o = &w->offer;
+    struct pack_frame *f = &o->frame[MAX(o->frames, 1) - 1];
+
+    if (!offered_fits(w, r, payload))
+        return fail_chain(w, r->index);
+    if (o->frames == 0 || frame_is_full(r->index - f->range.first, o->payload_bytes)) {
+        assert(o->frames < STRIPE_FRAMES_MAX);
+        f = &o->frame[o->frames++];
+        f->range = pack_range_empty(w->next, w->digest);
+        f->segment_offset = w->segment[w->directory.segments - 1].end_offset;
+        o->payload_bytes = 0;
+    }
+    o->payload_bytes += roundup(r->payload_bytes, 8);
+    pack_range_add(&f->range, r, payload);
+    pass_record(w, r, &f->range);
+    if (w->next < o->stripe->first + o->stripe->records)
+        return 0;
+    add_frames(w, &o->piece, extent_of(o->extent), o->frame, o->frames);
+    end_offered(o);
+    return w->failed;
+}
+
+/* --- segments and sections -------------------------------------------------------------------- */
+
 /* It makes the last piece itself, so a small segment wakes no thread. */
 static int end_segment(struct pack_writer *w)
 {
@@ -311,6 +450,9 @@ static int end_segment(struct pack_writer *w)
 
     if (w->failed < 0 || !w->takes_records)
         return w->failed;
+    if (w->offer.stripe != NULL) /* it has records beyond the segment */
+        return fail_chain(w, w->next);
+    w->offer.get = NULL;
     w->takes_records = false;
     w->open = NULL;
     if (last != NULL && last->records > 0 && w->uses_stripes && !is_tiny(w, last))
@@ -369,6 +511,8 @@ void pack_writer_close(struct pack_writer *w)
         free(w->draft[i]->piece.data);
         free(w->draft[i]);
     }
+    stripe_close(w->offer.stripe);
+    buffer_fini(&w->offer.piece);
     cipher_fini(&w->cipher);
     ZSTD_freeCCtx(w->zstd);
     free(w->piece.data);
@@ -387,6 +531,8 @@ void pack_writer_use_stripes(struct pack_writer *w, uint32_t events_min)
     pack_queue_init(&w->queue, true, make_piece, w);
 }
 
+void pack_writer_accept_offers(struct pack_writer *w) { w->accepts_offers = true; }
+
 int pack_writer_segment(struct pack_writer *w, const struct segment_header *h)
 {
     assert(h->first > h->previous_first && w->trailer.magic == 0);
@@ -401,36 +547,22 @@ int pack_writer_segment(struct pack_writer *w, const struct segment_header *h)
     return 0;
 }
 
+void pack_writer_offer(struct pack_writer *w, pack_offer_fn get, void *arg)
+{
+    assert(w->takes_records && w->segment[w->directory.segments - 1].end_offset == LOG_ALIGN);
+    w->offer.get = w->uses_stripes && w->accepts_offers ? get : NULL;
+    w->offer.arg = arg;
+    w->offer.number = 0;
+}
+
 int pack_writer_record(struct pack_writer *w, const struct log_record *r, const void *payload)
 {
-    struct draft *d;
-
     if (w->failed < 0 || r->index != w->next)
         return fail_chain(w, r->index);
     assert(w->takes_records && r->payload_bytes <= LOG_RECORD_BYTES_MAX);
-    if (w->open == NULL && open_draft(w) < 0)
-        return w->failed;
-    d = w->open;
-    if (d->records == 0) {
-        d->segment_offset = w->segment[w->directory.segments - 1].end_offset;
-        pack_columns_reset(&d->columns, w->next, w->digest);
-    }
-    assert(d->payload_bytes < PACK_FRAME_PAYLOAD_BYTES && d->records < PACK_FRAME_RECORDS_MAX);
-    d->record[d->records++] = *r;
-    if (r->payload_bytes > 0)
-        memcpy(d->payloads + d->payload_bytes, payload, r->payload_bytes);
-    d->payload_bytes += roundup(r->payload_bytes, 8);
-    w->segment[w->directory.segments - 1].end_offset += record_bytes(r->payload_bytes);
-    w->next++;
-    pack_extend_chain(w->digest, r);
-    memcpy(d->columns.range.after, w->digest, SHA256_BYTES);
-    if (d->payload_bytes < PACK_FRAME_PAYLOAD_BYTES && d->records < PACK_FRAME_RECORDS_MAX)
-        return 0;
-    if (w->uses_stripes && (move_to_stripe(w, d) < 0 || !stripe_writer_is_full(d->stripe)))
-        return w->failed;
-    w->open = NULL;
-    pool_give(&w->queue);
-    return write_drafts(w, w->queue.slots - 1);
+    if (w->offer.get != NULL && w->offer.stripe == NULL)
+        begin_offered(w);
+    return w->offer.stripe != NULL ? take_record(w, r, payload) : draft_record(w, r, payload);
 }
 
 int pack_writer_section(struct pack_writer *w, uint64_t first, const char *name, const void *data,

@@ -35,8 +35,22 @@ void pack_writer_close(struct pack_writer *w); /* safe on NULL */
 void pack_writer_use_stripes(struct pack_writer *w, uint32_t events_min);
 #define PACK_STRIPE_EVENTS_MIN 256u /* below this, a frame's own piece is smaller */
 
+/* Lets a writer that uses stripes take offered ones, in place of building them. It compares their
+ * directories with the records, but only pack_verify() compares their events. If a stripe does not
+ * fit its records, the writer fails with -EILSEQ. So after that error from either, write the pack
+ * again without this call. */
+void pack_writer_accept_offers(struct pack_writer *w);
+
 /* Begins a segment, which needs at least one record. */
 int pack_writer_segment(struct pack_writer *w, const struct segment_header *h);
+
+/* Puts the checked bytes of the segment's stripe with this number into the empty buffer `to`. After
+ * an error, the writer builds the rest of the segment itself. */
+typedef int (*pack_offer_fn)(void *arg, uint32_t number, struct buffer *to,
+                             struct stripe_extent *ret);
+/* Offers the stripes of the segment that was just begun. arg is borrowed for its records. */
+void pack_writer_offer(struct pack_writer *w, pack_offer_fn get, void *arg);
+
 /* Adds the segment's next record. The payload is aligned to 8. */
 int pack_writer_record(struct pack_writer *w, const struct log_record *r, const void *payload);
 

@@ -22,7 +22,8 @@ struct feed {
     uint8_t after[SHA256_BYTES]; /* the next segment begins with it */
     bool knows_after;
     bool may_overlap;
-    uint64_t overlap_last; /* the pack ends there, within the log's next segment; or 0 */
+    uint64_t overlap_last;        /* the pack ends there, within the log's next segment; or 0 */
+    struct sealed_segment sealed; /* whose records are being added */
 };
 
 static int go_on(const struct feed *f, uint64_t bytes)
@@ -60,18 +61,31 @@ static int add_overlapping(struct feed *f, const struct packed *p)
     return add_frames(f, p, f->overlap_last + 1);
 }
 
+static int get_stripe(void *arg, uint32_t number, struct buffer *to, struct stripe_extent *ret)
+{
+    const struct tiers_access *access = packed_access();
+    const struct feed *f = arg;
+
+    return access->stripe(access->arg, disk_real_dir(f->disk), &f->sealed, number, to, ret);
+}
+
+/* The sections come first, because making them waits for the index, which has the stripes. */
 static int add_records(struct feed *f, struct scan *s, const struct segment *next)
 {
     const struct tiers_access *access = packed_access();
-    const struct sealed_segment sealed = { .epoch = s->segment.epoch,
-                                           .first = s->segment.first,
-                                           .next_epoch = next->epoch,
-                                           .next = next->first };
     const int dir = disk_real_dir(f->disk);
     const struct record_header *h;
     uint64_t told = 0;
     int e = pack_writer_segment(f->writer, &s->header);
 
+    f->sealed = (struct sealed_segment){ .epoch = s->segment.epoch,
+                                         .first = s->segment.first,
+                                         .next_epoch = next->epoch,
+                                         .next = next->first };
+    if (e == 0 && access->describe != NULL && dir >= 0)
+        e = access->describe(access->arg, dir, &f->sealed, f->writer);
+    if (e == 0 && access->stripe != NULL && dir >= 0)
+        pack_writer_offer(f->writer, get_stripe, f);
     while (e == 0 && scan_next(s, &h) == SCAN_RECORD) {
         struct log_record r;
 
@@ -84,8 +98,6 @@ static int add_records(struct feed *f, struct scan *s, const struct segment *nex
     }
     if (e == 0 && (!s->ended || s->index != next->first || !leads_on(f, s->digest)))
         e = s->ahead.failure < 0 ? s->ahead.failure : -EILSEQ;
-    if (e == 0 && access->describe != NULL && dir >= 0)
-        e = access->describe(access->arg, dir, &sealed, f->writer);
     return e;
 }
 

@@ -39,6 +39,9 @@ static int write_pack(struct pack_job *j, struct disk *from, struct pack_output 
         return e;
     if (j->uses_stripes)
         pack_writer_use_stripes(w, PACK_STRIPE_EVENTS_MIN);
+    /* After -EILSEQ the packer tries the other origins, which so also do without the index. */
+    if (j->request.origin == PACK_FROM_FRAMES)
+        pack_writer_accept_offers(w);
     e = pack_segments_as(w, from, &j->request, &last);
     if (e == 0)
         e = last == j->request.last ? finish_pack(j, w, o) : -ENOENT;

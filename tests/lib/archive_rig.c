@@ -48,6 +48,15 @@ static int on_describe(void *arg, int dir, const struct sealed_segment *s, struc
     return archive_rig.is_bare ? 0 : store_describe(NULL, dir, s, w);
 }
 
+static int on_stripe(void *arg, int dir, const struct sealed_segment *s, uint32_t number,
+                     struct buffer *to, struct stripe_extent *ret)
+{
+    const int e = store_stripe(NULL, dir, s, number, to, ret);
+
+    archive_rig.offered += e == 0;
+    return e;
+}
+
 void archive_rig_end(void)
 {
     for (size_t i = 0; i < archive_rig.objects; i++)
@@ -62,8 +71,8 @@ void archive_rig_end(void)
 void archive_rig_begin(void)
 {
     archive_rig_end();
-    tiers_set_access(
-        &(struct tiers_access){ .read = on_read, .refused = on_refused, .describe = on_describe });
+    tiers_set_access(&(struct tiers_access){
+        .read = on_read, .refused = on_refused, .describe = on_describe, .stripe = on_stripe });
 }
 
 struct entry archive_rig_add(struct event_log *l, const uint8_t *event, size_t bytes)
@@ -128,6 +137,7 @@ uint64_t archive_rig_pack(const char *dir, uint64_t first, uint64_t last, enum s
     must(pack_writer_open(&w, &sink, PACK_RIG_KEY, NULL, error));
     if (archive_rig.uses_stripes)
         pack_writer_use_stripes(w, 0);
+    pack_writer_accept_offers(w);
     must(pack_segments(w, d, first, last, 0, NULL, NULL, &done));
     /* Frames are cached by the hash of their file, and none may come from an earlier test. */
     packs++;

@@ -34,6 +34,7 @@
 #include "cluster/disk/stub.h"
 #include "store/dedupe/fingerprints.h"
 #include "tests/sim/bucket.h"
+#include "tests/sim/stripes.h"
 
 #define LISTED_NS (6 * NS_PER_S) /* a node takes steps for so long with one list of the bucket */
 
@@ -99,6 +100,7 @@ static void open_at(struct sim_node *n, enum place_number at)
         violation("node %u: %s", i, why);
     tiers[i] = *packed_access();
     tiers[i].describe = describe;
+    tiers[i].stripe = stripes_offer;
     archive_enter(n);
 }
 

@@ -2,6 +2,7 @@
  * stripes.c - the packs of most runs have stripes, however small their segments are. In some runs,
  * the cluster begins with a member of the previous release, and the operator finishes the upgrade
  * later. Now and then, a stripe's writer alters a record, so that only the hash chain can tell.
+ * In half of the runs, each segment's first stripe is offered as by an index, and some do not fit.
  *
  * Checked (docs/design/columns.md):
  *   K2  no pack with an altered record takes the place of its segments
@@ -77,6 +78,30 @@ int __wrap_stripe_writer_add(struct stripe_writer *w, const struct log_record *r
     memcpy(altered, payload, r->payload_bytes);
     ((struct block_header *)altered)->node ^= 1;
     return __real_stripe_writer_add(w, r, altered, hash_key);
+}
+
+int stripes_offer(void *arg, int dir, const struct sealed_segment *s, uint32_t number,
+                  struct buffer *to, struct stripe_extent *ret)
+{
+    struct stripe_writer *w = NULL;
+    struct sealed_walk walk;
+    struct log_record r;
+    const void *payload;
+    uint64_t offset;
+    int e;
+
+    if (number > 0 || sim.seed % 2 == 0)
+        return -ENOENT;
+    e = sealed_walk_open(&walk, dir, s, false) ?: stripe_writer_open(&w);
+    while (e == 0 && !stripe_writer_is_full(w) &&
+           (e = sealed_walk_next(&walk, &r, &payload, &offset)) == 1) {
+        r.time_ns += s->first % 7 == 0 && r.index == s->next - 1;
+        e = stripe_writer_add(w, &r, payload, NULL);
+    }
+    e = e ?: stripe_writer_end(w, to, ret);
+    sealed_walk_close(&walk);
+    stripe_writer_close(w);
+    return e;
 }
 
 void stripes_note_writing(const struct pack_job *j)

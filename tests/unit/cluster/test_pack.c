@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/job/pool.h"
+#include "cluster/columns/stripe_writer.h"
 #include "cluster/disk/pack_cache.h"
 #include "cluster/pack/pack_format.h"
 #include "tests/lib/pack_rig.h"
@@ -425,6 +426,121 @@ static void only_a_pack_with_a_stripe_has_version_2(void **state)
     chain_fini(&c);
 }
 
+/* Stripes of a chain, built without the hash key, as those of an index are. */
+struct offered {
+    const struct chain *chain;
+    uint64_t first[4]; /* of each stripe, and after the last one */
+    uint32_t stripes;
+};
+
+static int get_offered(void *arg, uint32_t number, struct buffer *to, struct stripe_extent *ret)
+{
+    const struct offered *o = arg;
+    struct stripe_writer *w;
+
+    if (number >= o->stripes)
+        return -ENOENT;
+    assert_int_equal(stripe_writer_open(&w), 0);
+    for (const struct pack_record *r = &o->chain->at[o->first[number] - 1];
+         r < &o->chain->at[o->first[number + 1] - 1]; r++)
+        assert_int_equal(stripe_writer_add(w, &r->record, r->payload, NULL), 0);
+    assert_int_equal(stripe_writer_end(w, to, ret), 0);
+    stripe_writer_close(w);
+    return 0;
+}
+
+/* Packs the chain, which is one segment. The caller frees ret->data. */
+static int pack_offered(const struct chain *c, struct offered o, struct keyring *ring,
+                        struct buffer *ret)
+{
+    const struct byte_sink to = byte_sink_memory(ret);
+    struct segment_header h;
+    struct pack_writer *w;
+    int e;
+
+    *ret = (struct buffer){ 0 };
+    segment_encode(&h, &(struct segment){ .epoch = 1, .first = 1 }, 0, SEGMENT_BYTES_MAX,
+                   c->at[0].before);
+    assert_int_equal(pack_writer_open(&w, &to, PACK_RIG_KEY, ring, error), 0);
+    pack_writer_use_stripes(w, 0);
+    pack_writer_accept_offers(w);
+    e = pack_writer_segment(w, &h);
+    pack_writer_offer(w, get_offered, &o);
+    for (size_t i = 0; e == 0 && i < c->n; i++)
+        e = pack_writer_record(w, &c->at[i].record, c->at[i].payload);
+    e = e ?: pack_writer_finish(w, NULL);
+    pack_writer_close(w);
+    return e;
+}
+
+static void offered_stripes_are_taken_and_the_rest_is_built(void **state)
+{
+    struct keyring *rings[] = { NULL, ring_of(KEY_A) };
+    struct chain c = new_chain();
+
+    add_events(&c, 20000, 200);
+    seal(&c);
+    for (unsigned i = 0; i < 8; i++) {
+        const struct offered o = { &c, { 1, 70, 71, c.n + 1 }, i / 2 };
+        struct buffer b;
+        struct pack *p;
+
+        assert_int_equal(pack_offered(&c, o, rings[i % 2], &b), 0);
+        p = expect_chain(&b, rings[i % 2], &c, 1, c.n);
+        assert_int_equal(p->stripes, o.stripes + (o.stripes < 3));
+        assert_true(p->frames > p->stripes + 2 && p->range.events == 20000);
+        for (uint32_t k = 0; k < p->stripes; k++)
+            assert_int_equal(p->stripe[k].range.first, o.first[k]);
+        pack_close(p);
+        free(b.data);
+    }
+    keyring_close(rings[1]);
+    chain_fini(&c);
+}
+
+static void an_offered_stripe_of_other_records_never_makes_a_good_pack(void **state)
+{
+    struct chain c = new_chain(), shorter;
+    const struct offered whole = { &c, { 1, 5 }, 1 };
+    struct byte_source from;
+    struct block_view v;
+    struct chain other;
+    struct pack_record at[4];
+    struct buffer b;
+    struct pack *p;
+
+    add_events(&c, 30, 10);
+    seal(&c);
+    assert_int_equal(pack_offered(&c, (struct offered){ &c, { 2, 4 }, 1 }, NULL, &b), 0);
+    pack_close(expect_chain(&b, NULL, &c, 1, c.n));
+    free(b.data);
+    shorter = c;
+    shorter.n--;
+    assert_int_equal(pack_offered(&shorter, whole, NULL, &b), -EILSEQ);
+    free(b.data);
+
+    other = (struct chain){ .at = memcpy(at, c.at, sizeof at), .n = 4 };
+    at[1].record.time_ns++;
+    assert_int_equal(pack_offered(&other, whole, NULL, &b), -EILSEQ);
+    free(b.data);
+
+    /* Only the chain shows that a stripe has other contents. */
+    assert_int_equal(block_view(&v, c.at[1].payload, c.at[1].record.payload_bytes), 0);
+    ((struct block_header *)v.header)->node ^= 1;
+    assert_int_equal(pack_offered(&c, whole, NULL, &b), 0);
+    from = byte_source_memory(b.data, b.bytes, "P");
+    assert_int_equal(pack_open(&p, &from, NULL, error), 0);
+    assert_int_equal(pack_verify(p, &from, error), -EILSEQ);
+    pack_close(p);
+    free(b.data);
+
+    /* A stripe would give this block back with another key. */
+    ((struct block_desc *)v.desc)[9].key.lo ^= 1;
+    assert_int_equal(pack_offered(&c, whole, NULL, &b), -EILSEQ);
+    free(b.data);
+    chain_fini(&c);
+}
+
 struct counted {
     struct buffer pack;
     uint64_t reads, bytes;
@@ -544,6 +660,8 @@ int main(void)
     };
     const struct CMUnitTest of_stripes[] = {
         cmocka_unit_test(only_a_pack_with_a_stripe_has_version_2),
+        cmocka_unit_test(offered_stripes_are_taken_and_the_rest_is_built),
+        cmocka_unit_test(an_offered_stripe_of_other_records_never_makes_a_good_pack),
         cmocka_unit_test(any_range_of_an_encrypted_stripe_is_read_alone),
         cmocka_unit_test(a_cache_loads_a_stripe_once_and_keeps_within_its_limit),
     };

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "base/job/budget.h"
 #include "base/job/pool.h"
@@ -23,6 +24,7 @@
 #include "query/bars/standing.h"
 #include "query/engine/symbols.h"
 #include "query/index/make.h"
+#include "query/index/stripes.h"
 #include "query/market/market.h"
 #include "table/export/export.h"
 #include "tests/lib/archive_rig.h"
@@ -368,6 +370,7 @@ static void expect_all_forms_agree(struct rig *r, const struct style *s)
     archive_rig.uses_stripes = true;
     archive_rig_pack(r->h->dir, 1, list->at[0].next - 1, SEALED_COLD);
     archive_rig_pack(r->h->dir, list->at[1].first, list->at[list->n - 1].next - 1, SEALED_PACKED);
+    assert_true(archive_rig.offered >= list->n);
     vector_rows = 0;
     pool_start(3);
     ask_all(r, s, known, false);
@@ -405,6 +408,40 @@ static void test_many_files_of_one_time_with_little_memory(void **state)
     budget_start(&(struct budget_config){ .is_tight = false });
 }
 
+static void test_a_pack_takes_the_stripes_of_an_index_up_to_a_damaged_one(void **state)
+{
+    const struct style style = { 80000, 9, 2, .files = 1 };
+    struct buffer known[QUESTIONS] = { { .bytes = 0 } };
+    struct index_cache cache = { .number = 0 };
+    struct rig *r = *state;
+    const struct sealed_segment *s;
+    char name[SEALED_NAME_BYTES];
+    struct index_stripe second;
+    struct index *x;
+    uint64_t page;
+    int file;
+
+    write_log(r, &style);
+    ask_all(r, &style, known, true);
+    s = &r->h->list.at[0];
+    assert_int_equal(index_save(r->h->fd, s, NULL) ?: index_open_valid(&x, r->h->fd, s), 0);
+    assert_int_equal(index_get_stripe(x, &cache, 1, &second), 0);
+    page = x->header.section[SECTION_STRIPES].page + second.offset / INDEX_ROOM + 2;
+    index_close(x);
+    sealed_index_name(s->epoch, s->first, name);
+    file = openat(r->h->fd, name, O_WRONLY);
+    assert_int_equal(file_write(file, "rotten", 6, page * INDEX_PAGE_BYTES), 0);
+    close(file);
+
+    archive_rig.uses_stripes = true;
+    archive_rig_pack(r->h->dir, 1, s->next - 1, SEALED_PACKED);
+    assert_int_equal(archive_rig.offered, 1);
+    assert_false(file_exists(r->h->fd, name));
+    ask_all(r, &style, known, false);
+    for (unsigned i = 0; i < QUESTIONS; i++)
+        buffer_fini(&known[i]);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, model_begin, model_end)
 
 int main(void)
@@ -415,6 +452,7 @@ int main(void)
         TEST(test_many_cancels_corrections_sources_and_odd_events),
         TEST(test_more_files_of_one_time_than_scans_stay_open),
         TEST(test_many_files_of_one_time_with_little_memory),
+        TEST(test_a_pack_takes_the_stripes_of_an_index_up_to_a_damaged_one),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

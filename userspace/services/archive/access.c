@@ -188,6 +188,7 @@ int archive_access_open(struct archive_access **ret, const struct config *config
                                              .announce = on_announce,
                                              .refused = on_refused,
                                              .describe = store_describe,
+                                             .stripe = store_stripe,
                                              .arg = a });
     *ret = a;
     return 0;

@@ -23,6 +23,7 @@ struct upload {
     struct sealed_list segments;
     uint64_t first, last; /* that it has packed, also after a failure */
     bool joins;           /* it takes the segments from the bucket's other packs */
+    bool accepts_offers;  /* it may take stripes from the segments' indexes */
     struct buffer pack;
     struct catalog_object object;
 };
@@ -255,6 +256,8 @@ static int pack_make(struct upload *u, const struct archive_action *action,
     e = e ?: pack_writer_open(&w, &sink, cluster_hash_key(a->cluster), a->access->ring, error);
     if (e == 0 && uses_stripes(a))
         pack_writer_use_stripes(w, PACK_STRIPE_EVENTS_MIN);
+    if (e == 0 && u->accepts_offers)
+        pack_writer_accept_offers(w);
     /* A replacement should not end a little before the damaged pack does. */
     if (e == 0)
         e = u->joins ? join_sources(u, w, action->last, error)
@@ -305,12 +308,28 @@ static int pack_again(struct upload *u, struct archive_action action, uint64_t l
     return e;
 }
 
+/* A replacement takes no stripe from an index, which may be what was wrong with the bad pack. */
+static int pack_first(struct upload *u, const struct archive_action *action,
+                      char error[PACK_ERROR_BYTES])
+{
+    int e;
+
+    u->accepts_offers = !action->heals;
+    e = pack_make(u, action, error);
+    if (e != -EILSEQ || !u->accepts_offers)
+        return e;
+    u->accepts_offers = false;
+    u->pack.bytes = u->object.total = 0;
+    error[0] = '\0';
+    return pack_make(u, action, error);
+}
+
 /* A gap is filled through stubs, and one of their packs may be frozen, missing or damaged. Then the
  * new pack ends in front of that one. */
 static int pack_readable(struct upload *u, struct archive_action action,
                          char error[PACK_ERROR_BYTES])
 {
-    int e = pack_make(u, &action, error);
+    int e = pack_first(u, &action, error);
     const uint64_t failed = u->last + 1;
 
     if (!action.heals || (e != -EILSEQ && (e != -EREMOTEIO || !tiers_error_is_of_pack())))

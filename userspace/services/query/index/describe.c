@@ -9,6 +9,7 @@
 #include "query/index/indexer.h"
 #include "query/index/make.h"
 #include "query/index/state.h"
+#include "query/index/stripes.h"
 #include "query/index/summary.h"
 #include "store/dedupe/fingerprints.h"
 
@@ -88,4 +89,22 @@ int store_describe(void *arg, int dir, const struct sealed_segment *s, struct pa
     if (e == -ENOENT || e == -EILSEQ)
         e = from_segment(w, dir, s);
     return e == 0 ? fingerprints_write(w, dir, s) : e;
+}
+
+int store_stripe(void *arg, int dir, const struct sealed_segment *s, uint32_t number,
+                 struct buffer *to, struct stripe_extent *ret)
+{
+    char name[SEALED_NAME_BYTES];
+    struct index *x;
+    int e = index_open_valid(&x, dir, s);
+
+    if (e < 0)
+        return e;
+    e = index_has_stripes(&x->header) ? index_read_stripe(x, number, to, ret) : -ENOENT;
+    index_close(x);
+    if (e == -EILSEQ) { /* K3: the job `index` then builds it again */
+        sealed_index_name(s->epoch, s->first, name);
+        (void)file_remove(dir, name);
+    }
+    return e;
 }

@@ -139,6 +139,36 @@ int index_get_stripe(const struct index *x, struct index_cache *cache, uint32_t 
                : -EILSEQ;
 }
 
+int index_read_stripe(const struct index *x, uint32_t number, struct buffer *to,
+                      struct stripe_extent *ret)
+{
+    struct index_cache cache = { .number = 0 };
+    struct index_stripe row;
+    struct index_page *page;
+    size_t first, pages;
+    int e = index_get_stripe(x, &cache, number, &row);
+
+    assert(x->file >= 0 && to->bytes == 0);
+    if (e < 0)
+        return e;
+    first = x->header.section[SECTION_STRIPES].page + row.offset / INDEX_ROOM;
+    pages = howmany(row.offset % INDEX_ROOM + row.bytes, INDEX_ROOM);
+    if ((page = buffer_room(to, pages * sizeof *page)) == NULL)
+        return -ENOMEM;
+    e = file_read(x->file, page, pages * sizeof *page, first * sizeof *page);
+    for (size_t i = 0, from = row.offset % INDEX_ROOM; e == 0 && i < pages; i++, from = 0) {
+        const size_t bytes = MIN(INDEX_ROOM - from, row.bytes - to->bytes);
+
+        if (page[i].crc != index_page_crc(&page[i], x->seed, (uint32_t)(first + i)))
+            return -EILSEQ;
+        memmove(to->data + to->bytes, page[i].data + from, bytes);
+        to->bytes += bytes;
+    }
+    if (e == 0)
+        *ret = (struct stripe_extent){ row.bytes, row.directory_bytes };
+    return e == -EIO ? -EILSEQ : e;
+}
+
 /* Leaves out the end of each page. The stripe has its own checksums. */
 static int read_stripe(void *arg, void *buf, size_t bytes, uint64_t offset)
 {

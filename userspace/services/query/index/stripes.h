@@ -31,6 +31,10 @@ int index_verify_stripes(int dir, const struct sealed_segment *s, const struct i
 int index_get_stripe(const struct index *x, struct index_cache *cache, uint32_t number,
                      struct index_stripe *ret);
 
+/* Reads that stripe into the empty buffer `to`, and checks all its pages. */
+int index_read_stripe(const struct index *x, uint32_t number, struct buffer *to,
+                      struct stripe_extent *ret);
+
 /* It borrows the index, and must not move. */
 struct index_stripe_source {
     struct byte_source source;
