@@ -144,6 +144,7 @@ static void write_log(struct rig *r, const struct style *s)
 struct question {
     sluice_v1_QueryRequest request;
     const char *columns;
+    bool is_arrow;
     struct watch_list watch;
     struct expiry expiry;
     struct withdrawn *withdrawn;
@@ -166,6 +167,9 @@ static void choose_answer(struct question *q)
                          ? PICK(NULL, "time,symbol,price,size", "id,bidPrice,tradeId,source,venue",
                                 "price,risk,ingestionId,receiveTime", "rawBase64,attributes")
                          : PICK("id,price,bidPrice,askSize,bidVenue,quoteTime", "symbol,askPrice");
+        q->is_arrow = below(3) == 0;
+        if (q->is_arrow)
+            q->columns = PICK(NULL, NULL, "price,risk,log_position,session");
     } else if (kind < 9) {
         r->what = sluice_v1_QueryRequest_What_BARS;
         r->bar_seconds = below(2) ? 1 + (uint32_t)below(9) : 0;
@@ -269,10 +273,12 @@ static int on_bar(void *arg, const struct bar_out *bar)
     return export_bar(((struct asking *)arg)->export, bar);
 }
 
-/* Appends the answer as CSV, or the reason for its refusal. */
+/* Appends the answer as CSV or Arrow, or the reason for its refusal. */
 static void ask(struct parts *p, struct question *q, bool uses_all_ways, struct buffer *out)
 {
-    const struct export_options options = { EXPORT_TEXT, ROWS_CSV, .columns = q->columns };
+    const struct export_options options = { q->is_arrow ? EXPORT_ARROW : EXPORT_TEXT, ROWS_CSV,
+                                            q->columns, .has_decimals = q->is_arrow,
+                                            .decimals = 1 /* so some rows need `raw` */ };
     struct asking a = { .luck = { 7 }, .is_sliced = uses_all_ways };
     sluice_v1_QueryRequest *r = &q->request;
     struct standing standing = { 0 };
@@ -310,6 +316,7 @@ static void ask(struct parts *p, struct question *q, bool uses_all_ways, struct 
         if (r->limit > 0 && (r->limit -= result.events) == 0)
             break;
     }
+    assert_int_equal(export_end(a.export, true), 0);
     export_close(a.export);
     standing_fini(&standing);
     market_free(market);

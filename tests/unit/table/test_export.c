@@ -144,6 +144,46 @@ static struct event_out encode(uint8_t to[1024], const struct made *m, uint32_t 
     return (struct event_out){ .event = to, .event_bytes = (uint32_t)(end - to) };
 }
 
+/* What the log says about a row. The score is negative for none. */
+struct logged {
+    struct log_record record;
+    struct block_header header;
+    struct block_desc desc;
+    int score;
+};
+
+static struct logged logged_of(uint32_t row)
+{
+    return (struct logged){
+        { .index = 1 + row / 7 * 99ull, .term = 1, .time_ns = SAMPLE_TIME_NS + row },
+        { .node = (uint16_t)(row % 3),
+          .region = (uint8_t)(row % 2),
+          .events = ROWS,
+          .receive_time_ns = SAMPLE_TIME_NS },
+        { .receive_delta_ns = row,
+          .session_flags = (uint8_t)(row % 6 | DESC_ARRIVAL | (row % 4 ? 0 : DESC_ID_ASSIGNED)) },
+        (int)(row % 102) - 1
+    };
+}
+
+static void enrich(struct event_out *event, uint32_t row)
+{
+    struct logged l = logged_of(row);
+
+    l.desc.bytes = (uint16_t)event->event_bytes;
+    event_out_make(event, &l.record, &l.header, &l.desc, row, event->event);
+    if (l.score >= 0)
+        event_out_add_risk(event, (unsigned)l.score);
+}
+
+static int restore(const struct event_vectors *v, uint32_t row, const uint8_t **ret)
+{
+    static uint8_t bytes[1024];
+
+    *ret = bytes;
+    return (int)encode(bytes, v->restore_arg, row, EVERY_BIT).event_bytes;
+}
+
 static int add_events(struct export *x, const struct round *r, bool has_quotes, uint32_t set)
 {
     int e = 0;
@@ -152,6 +192,8 @@ static int add_events(struct export *x, const struct round *r, bool has_quotes, 
         uint8_t bytes[2][1024];
         struct event_out event = encode(bytes[0], &r->events, row, set), quote;
 
+        if ((set & EVENT_ENRICHMENT) != 0)
+            enrich(&event, row);
         if (has_quotes && r->quotes.top[sluice_v1_Event_timestamp_ns_tag].number[row] != 0) {
             quote = encode(bytes[1], &r->quotes, row, set);
             event.quote = &quote;
@@ -180,11 +222,23 @@ static struct event_vectors vectors_of(const struct made *m, uint32_t set)
     return v;
 }
 
-static int add_vectors(struct export *x, const struct round *r, bool has_quotes)
-{
-    struct event_vectors events = vectors_of(&r->events, export_fields(x));
-    const struct event_vectors quotes = vectors_of(&r->quotes, export_fields(x));
+static uint32_t fields_of(const struct export *x) { return export_fields(x) ?: EVERY_BIT; }
 
+static int add_vectors(struct export *x, struct round *r, bool has_quotes)
+{
+    static struct enrichment_rows enrichment;
+    struct event_vectors events = vectors_of(&r->events, fields_of(x));
+    const struct event_vectors quotes = vectors_of(&r->quotes, fields_of(x));
+
+    for (uint32_t row = 0; row < events.rows; row++) {
+        const struct logged l = logged_of(row);
+
+        event_out_make_row(&enrichment, row, &l.record, &l.header, &l.desc, row, l.score);
+    }
+    if ((fields_of(x) & EVENT_ENRICHMENT) != 0)
+        event_out_lend_rows(&enrichment, &events);
+    events.restore = restore;
+    events.restore_arg = &r->events;
     events.quote = has_quotes ? &quotes : NULL;
     return export_vectors(x, &events);
 }
@@ -256,10 +310,9 @@ static void add_batch(struct round *r, struct writer w[WAYS], bool has_quotes, u
     for (enum way way = 0; way < WAYS; way++) {
         struct export *x = w[way].export;
 
-        w[way].result =
-            way == VECTORS && !mixes
-                ? add_vectors(x, r, has_quotes)
-                : add_events(x, r, has_quotes, way == WHOLE ? EVERY_BIT : export_fields(x));
+        w[way].result = way == VECTORS && !mixes
+                            ? add_vectors(x, r, has_quotes)
+                            : add_events(x, r, has_quotes, way == WHOLE ? EVERY_BIT : fields_of(x));
     }
 }
 
@@ -385,7 +438,7 @@ static void the_pool_changes_no_byte_of_parquet(void **state)
     buffer_fini(&cut);
 }
 
-static void columns_that_need_more_than_vectors_say_so(void **state)
+static void only_text_needs_events_for_the_enrichment(void **state)
 {
     static const struct {
         enum export_format format;
@@ -406,7 +459,7 @@ static void columns_that_need_more_than_vectors_say_so(void **state)
         assert_true(open_writer(&w, &o, false));
         assert_int_equal(export_fields(w.export) & (cases[i].needs | cases[i].lacks),
                          cases[i].needs);
-        assert_false(export_takes_vectors(w.export));
+        assert_int_equal(export_takes_vectors(w.export), cases[i].format != EXPORT_TEXT);
         close_writer(&w);
     }
     for (enum export_format format = EXPORT_TEXT; format <= EXPORT_ARROW; format++)
@@ -441,7 +494,7 @@ int main(void)
         cmocka_unit_test(vectors_give_the_same_arrow_and_parquet_as_events),
         cmocka_unit_test(record_batches_and_row_groups_end_at_the_same_rows),
         cmocka_unit_test(the_pool_changes_no_byte_of_parquet),
-        cmocka_unit_test(columns_that_need_more_than_vectors_say_so),
+        cmocka_unit_test(only_text_needs_events_for_the_enrichment),
         cmocka_unit_test(digits_are_those_of_printf),
     };
 

@@ -35,14 +35,19 @@ static inline char *put_digits(char *to, uint64_t value)
     return end;
 }
 
+static inline char *put_id_text(char *to, const struct log_record *record, uint32_t slot)
+{
+    to = put_digits(to, record->term >> CLUSTER_EPOCH_SHIFT);
+    *to++ = '-';
+    to = put_digits(to, record->index);
+    *to++ = '-';
+    return put_digits(to, slot);
+}
+
 static uint8_t *put_id(uint8_t *to, const struct log_record *record, uint32_t slot)
 {
-    char *text = (char *)to + 2, *end = put_digits(text, record->term >> CLUSTER_EPOCH_SHIFT);
+    char *text = (char *)to + 2, *end = put_id_text(text, record, slot);
 
-    *end++ = '-';
-    end = put_digits(end, record->index);
-    *end++ = '-';
-    end = put_digits(end, slot);
     to[0] = sluice_v1_Enrichment_ingestion_id_tag << 3 | WIRE_LENGTH;
     to[1] = (uint8_t)(end - text);
     return (uint8_t *)end;
@@ -92,6 +97,33 @@ void event_out_add_risk(struct event_out *o, unsigned score)
     o->enrichment[1] = (uint8_t)(to - from);
     o->enrichment_bytes = (uint32_t)(to - o->enrichment);
     assert(to - from < 128);
+}
+
+#define NUMBER(field) ret->number[sluice_v1_Enrichment_##field##_tag][row]
+
+void event_out_make_row(struct enrichment_rows *ret, uint32_t row, const struct log_record *record,
+                        const struct block_header *h, const struct block_desc *d, uint32_t slot,
+                        int score)
+{
+    char *id = ret->id_text[row];
+
+    assert(row < EVENT_VECTOR_ROWS && slot < h->events);
+    ret->id[row] = (const uint8_t *)id;
+    NUMBER(ingestion_id) = (uint64_t)(put_id_text(id, record, slot) - id);
+    NUMBER(receive_time_ns) = h->receive_time_ns + d->receive_delta_ns;
+    NUMBER(node) = h->node;
+    NUMBER(region) = h->region;
+    NUMBER(session) = d->session_flags & 0x0f;
+    NUMBER(record_time_ns) = record->time_ns;
+    NUMBER(id_assigned) = (d->session_flags & DESC_ID_ASSIGNED) != 0;
+    NUMBER(risk) = score >= 0 ? (uint64_t)score + 1 : 0;
+}
+
+void event_out_lend_rows(const struct enrichment_rows *rows, struct event_vectors *to)
+{
+    for (unsigned field = 1; field <= sluice_v1_Enrichment_risk_tag; field++)
+        to->enrichment[field] = (struct event_vector){ rows->number[field], NULL };
+    to->enrichment[sluice_v1_Enrichment_ingestion_id_tag].text = rows->id;
 }
 
 void event_out_init(struct event_out *ret, const struct log_record *record,

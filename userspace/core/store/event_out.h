@@ -13,6 +13,7 @@
 
 #include <stdint.h>
 
+#include "base/protobuf/event_vectors.h"
 #include "cluster/log/block.h"
 #include "cluster/log/log.h"
 
@@ -47,6 +48,20 @@ int event_out_find(struct event_out *ret, const struct log_record *record, const
 
 /* Adds its risk score, once. */
 void event_out_add_risk(struct event_out *o, unsigned score);
+
+/* Room for the enrichment of some events as vectors. */
+struct enrichment_rows {
+    uint64_t number[9][EVENT_VECTOR_ROWS]; /* by field */
+    const uint8_t *id[EVENT_VECTOR_ROWS];
+    char id_text[EVENT_VECTOR_ROWS][64];
+};
+
+/* As event_out_make() and event_out_add_risk(), for one of these rows. score: negative for none. */
+void event_out_make_row(struct enrichment_rows *ret, uint32_t row, const struct log_record *record,
+                        const struct block_header *header, const struct block_desc *desc,
+                        uint32_t slot, int score);
+/* Lets the vectors borrow those rows. */
+void event_out_lend_rows(const struct enrichment_rows *rows, struct event_vectors *to);
 
 static inline size_t event_out_bytes(const struct event_out *o)
 {

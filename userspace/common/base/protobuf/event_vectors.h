@@ -34,6 +34,12 @@ struct event_vectors {
     /* By the number of the field. Only those are set that the reader has named. Of Event, that can
      * be its source, id, timestamp and symbol. */
     struct event_vector top[EVENT_NUMBERS], detail[EVENT_NUMBERS];
+    /* With EVENT_ENRICHMENT: its first eight fields. The risk is the score + 1, or 0 for none. */
+    struct event_vector enrichment[EVENT_NUMBERS];
+    /* With EVENT_ALL_FIELDS: gives a row's stored bytes, which are borrowed until the next call.
+     * Returns their number, or a negative errno. */
+    int (*restore)(const struct event_vectors *self, uint32_t row, const uint8_t **ret);
+    void *restore_arg;
     /* If they were asked for: the quote of each trade, with the timestamp 0 where it has none. */
     const struct event_vectors *quote;
 };

@@ -24,7 +24,9 @@
 #define SMALL_EVENTS_MAX  1000u  /* fit into about one slice */
 #define SMALL_QUERY_BYTES (2u << 20)
 #define QUERY_BYTES       (6u << 20)
-#define SCANS_AHEAD_BYTES (12u << 20) /* a tight node scans no stripe ahead */
+#define SCANS_AHEAD_BYTES (12u << 20)  /* a tight node scans no stripe ahead */
+#define NARROW_FIELDS     8            /* the figures above include the vectors of so many */
+#define FIELD_BYTES       (256u << 10) /* of each further one in a scan, measured on average */
 
 static void refuse(struct live_query *q, int e, const char *sentence)
 {
@@ -379,11 +381,14 @@ enum budget_user live_query_user(const struct live_query *q)
                                                                                  : BUDGET_QUERIES;
 }
 
-uint64_t live_query_bytes(const struct live_query *q)
+uint64_t live_query_bytes(const struct live_query *q, uint32_t vector_fields)
 {
     const bool scans_ahead = !has_at_most(q, SHORT_EVENTS_MAX) && !budget_is_tight();
+    const uint64_t fields = (uint64_t)MAX(__builtin_popcount(vector_fields) - NARROW_FIELDS, 0);
+    const unsigned types = q->request.market == sluice_v1_QueryRequest_Market_WITH_QUOTE ? 2 : 1;
+    const uint64_t vector_bytes = fields * FIELD_BYTES * types * (scans_ahead ? 4 : 1);
 
-    return (has_at_most(q, SMALL_EVENTS_MAX) ? SMALL_QUERY_BYTES : QUERY_BYTES) +
+    return (has_at_most(q, SMALL_EVENTS_MAX) ? SMALL_QUERY_BYTES : QUERY_BYTES + vector_bytes) +
            (scans_ahead ? SCANS_AHEAD_BYTES : 0) + q->watch.room * sizeof *q->watch.at;
 }
 

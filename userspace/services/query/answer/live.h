@@ -112,8 +112,9 @@ void live_query_slice(struct live_query *q, const struct record_source *log, str
 
 /* Is the query a download, which may last, or one with a short answer? */
 enum budget_user live_query_user(const struct live_query *q);
-/* Estimates the memory of the query, with the buffers of its connection and socket. */
-uint64_t live_query_bytes(const struct live_query *q);
+/* Estimates the memory of the query, with the buffers of its connection and socket.
+ * vector_fields: those that its sink takes as vectors (event_vectors.h), or 0. */
+uint64_t live_query_bytes(const struct live_query *q, uint32_t vector_fields);
 /* Ends the query with BUDGET_SHORT. */
 void live_query_refuse_memory(struct live_query *q);
 

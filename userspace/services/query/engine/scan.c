@@ -555,6 +555,8 @@ void scan_free_columns(struct scan *s)
     buffer_fini(&s->event);
     scan_gathered_free(s->gathered);
     s->gathered = NULL;
+    free(s->enrichment);
+    s->enrichment = NULL;
     free(s->spare);
     free(s->by_place);
     free(s->score);

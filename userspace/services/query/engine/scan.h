@@ -69,7 +69,9 @@ struct scan {
     struct verdicts *verdicts;
     struct buffer event, kept;
     struct scan_gathered *gathered;
-    struct scan *next; /* these two: for scans.c */
+    struct enrichment_rows *enrichment;
+    const struct scan_row *vector_row; /* the first one of the vectors that its reader has now */
+    struct scan *next;                 /* these two: for scans.c */
     bool is_ahead;
 };
 

@@ -25,6 +25,43 @@ static bool has_enrichment(const struct scan *s, const struct scan_row *row)
     return (s->fields & EVENT_ENRICHMENT) != 0 || (row->flags & ROW_IS_PLAIN) == 0;
 }
 
+static inline struct restored restored_of(const struct scan *s, const struct scan_row *row,
+                                          int bytes)
+{
+    return (struct restored){
+        has_enrichment(s, row) ? stripe_receive_delta(s->reader, row->place) : 0, (uint16_t)bytes,
+        (uint8_t)stripe_value(&s->vector[row->chunk][STRIPE_FLAGS], row->row),
+        (s->fields & EVENT_ENRICHMENT) != 0 ? s->score[row->place] : RISK_UNKNOWN
+    };
+}
+
+/* What the log says about an event, in the form that event_out.h takes. */
+struct logged {
+    struct log_record record;
+    struct block_header header;
+    struct block_desc desc;
+};
+
+static inline void set_record(struct logged *l, const struct stripe *t,
+                              const struct stripe_record *r)
+{
+    l->record = (struct log_record){ .index = t->first + (uint64_t)(r - t->record),
+                                     .term = r->term,
+                                     .time_ns = r->time_ns };
+    l->header = (struct block_header){ .node = r->node,
+                                       .events = r->events,
+                                       .receive_time_ns = r->receive_time_ns,
+                                       .region = r->region };
+}
+
+static inline void set_desc(struct logged *l, const struct scan_row *row, struct restored x)
+{
+    l->desc = (struct block_desc){ .timestamp_ns = row->time_ns,
+                                   .receive_delta_ns = x.receive_delta_ns,
+                                   .bytes = x.bytes,
+                                   .session_flags = x.session_flags };
+}
+
 /* Writes the event into s->event. */
 static int restore(struct scan *s, const struct scan_row *row, struct restored *ret)
 {
@@ -32,11 +69,7 @@ static int restore(struct scan *s, const struct scan_row *row, struct restored *
     const int bytes =
         stripe_restore_event(s->reader, row->chunk, row->row, row->symbol, fields, s->event.data);
 
-    *ret = (struct restored){
-        has_enrichment(s, row) ? stripe_receive_delta(s->reader, row->place) : 0, (uint16_t)bytes,
-        (uint8_t)stripe_value(&s->vector[row->chunk][STRIPE_FLAGS], row->row),
-        (s->fields & EVENT_ENRICHMENT) != 0 ? s->score[row->place] : RISK_UNKNOWN
-    };
+    *ret = restored_of(s, row, bytes);
     return bytes < 0 ? bytes : 0;
 }
 
@@ -66,17 +99,11 @@ int scan_event(struct scan *s, const struct scan_row *row, struct event_out *ret
                                    .arrival = x.session_flags & DESC_ARRIVAL };
         return 0;
     }
-    event_out_make(ret,
-                   &(struct log_record){ .index = index, .term = r->term, .time_ns = r->time_ns },
-                   &(struct block_header){ .node = r->node,
-                                           .events = r->events,
-                                           .receive_time_ns = r->receive_time_ns,
-                                           .region = r->region },
-                   &(struct block_desc){ .timestamp_ns = row->time_ns,
-                                         .receive_delta_ns = x.receive_delta_ns,
-                                         .bytes = x.bytes,
-                                         .session_flags = x.session_flags },
-                   slot, event);
+    struct logged l;
+
+    set_record(&l, s->stripe, r);
+    set_desc(&l, row, x);
+    event_out_make(ret, &l.record, &l.header, &l.desc, slot, event);
     if (x.score <= RISK_SCORE_MAX)
         event_out_add_risk(ret, x.score);
     return 0;
@@ -145,9 +172,43 @@ static uint32_t count_plain(const struct scan *s, const struct scan_row *row, ui
     return i;
 }
 
+static int restore_vector_row(const struct event_vectors *v, uint32_t row, const uint8_t **ret)
+{
+    struct scan *s = v->restore_arg;
+    struct restored x;
+    const int e = restore(s, s->vector_row + row, &x);
+
+    assert(row < v->rows && (s->fields & EVENT_ALL_FIELDS) == EVENT_ALL_FIELDS);
+    *ret = s->event.data;
+    return e ?: x.bytes;
+}
+
+/* The scores come after the scan's task, so this is left to the reader's thread. */
+static int add_enrichment(struct scan *s, const struct scan_row *row, struct event_vectors *to)
+{
+    const struct stripe_record *r = NULL;
+    struct logged l;
+
+    if (s->enrichment == NULL && (s->enrichment = calloc(1, sizeof *s->enrichment)) == NULL)
+        return -ENOMEM;
+    for (uint32_t i = 0; i < to->rows; i++, row++) {
+        const struct restored x = restored_of(s, row, 0);
+
+        if (r == NULL || (uint32_t)(row->place - r->first_place) >= r->events) {
+            r = stripe_record_at(s->stripe, row->place);
+            set_record(&l, s->stripe, r);
+        }
+        set_desc(&l, row, x);
+        event_out_make_row(s->enrichment, i, &l.record, &l.header, &l.desc,
+                           row->place - r->first_place, x.score <= RISK_SCORE_MAX ? x.score : -1);
+    }
+    event_out_lend_rows(s->enrichment, to);
+    return 0;
+}
+
 int scan_give(struct scan *s, const struct scan_row *row, uint32_t n, struct query_reader *to)
 {
-    struct event_vectors vectors;
+    struct event_vectors vectors = { .restore = restore_vector_row, .restore_arg = s };
     struct event_out event;
     int e = 0;
 
@@ -161,6 +222,10 @@ int scan_give(struct scan *s, const struct scan_row *row, uint32_t n, struct que
             continue;
         }
         scan_vectors(s, row, plain, &vectors);
+        if ((s->wish.vector_fields & EVENT_ENRICHMENT) != 0 &&
+            (e = add_enrichment(s, row, &vectors)) < 0)
+            break;
+        s->vector_row = row;
         s->given = row + plain - 1;
         to->given += plain;
         e = to->vectors(to->arg, &vectors, scan_place(s, s->given)) ?: to->given == to->limit;

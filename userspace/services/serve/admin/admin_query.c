@@ -216,8 +216,10 @@ static void make_slice(struct admin_query *q)
 static void slice_run(struct task *t)
 {
     struct admin_query *q = (struct admin_query *)t;
-    const uint64_t bytes =
-        live_query_bytes(&q->query) + (q->export != NULL ? export_memory_bytes(q->export) : 0);
+    const uint64_t bytes = q->export == NULL
+                               ? live_query_bytes(&q->query, 0)
+                               : live_query_bytes(&q->query, export_vector_fields(q->export)) +
+                                     export_memory_bytes(q->export);
 
     if (task_reserve(t, live_query_user(&q->query), bytes) == 0)
         make_slice(q);

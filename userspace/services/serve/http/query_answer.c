@@ -212,7 +212,8 @@ static void make_slice(struct query_stream *q)
 static void slice_run(struct task *t)
 {
     struct query_stream *q = (struct query_stream *)t;
-    const uint64_t bytes = live_query_bytes(&q->query) + export_memory_bytes(q->export);
+    const uint64_t bytes = live_query_bytes(&q->query, export_vector_fields(q->export)) +
+                           export_memory_bytes(q->export);
 
     if (task_reserve(t, live_query_user(&q->query), bytes) == 0)
         make_slice(q);

@@ -38,8 +38,6 @@ int event_batch_add(struct event_batch *b, const struct event_out *event,
 
 /* The fields that event_batch_add() reads, as a set of event_vectors.h. */
 uint32_t event_batch_fields(const struct event_batch *b);
-/* Do vectors have all that the columns need? */
-bool event_batch_takes_vectors(const struct event_batch *b);
 /* Adds n rows of the vectors, beginning with `from`, as event_batch_add() would add their events.
  * n is at most EVENT_BATCH_VECTOR_ROWS. Returns how many rows have a rounded decimal. */
 int event_batch_add_vectors(struct event_batch *b, const struct event_vectors *events,

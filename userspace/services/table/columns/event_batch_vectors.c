@@ -20,7 +20,8 @@ struct adding {
     struct event_batch *batch;
     uint32_t from, n; /* in the vectors */
     uint32_t row;     /* the first one's, in the batch */
-    bool is_rounded[EVENT_BATCH_VECTOR_ROWS];
+    bool is_rounded[EVENT_BATCH_VECTOR_ROWS], is_changed[EVENT_BATCH_VECTOR_ROWS];
+    bool has_unusual; /* take_each_row() was called */
 };
 
 /* A step's input, from the first row that is added. */
@@ -166,10 +167,30 @@ static void take_each_row(struct adding *a, const struct step *s, const struct s
         if (s->kind == KIND_ID) /* one that is not readable is taken from the view */
             b->view.top[s->field] = fields[s->field];
         b->rows.rows = a->row + i;
-        b->is_rounded = false;
+        b->is_rounded = b->is_changed = false;
         event_batch_take_step(b, s, fields);
         a->is_rounded[i] |= b->is_rounded;
+        a->is_changed[i] |= b->is_changed;
     }
+    a->has_unusual = true;
+}
+
+/* Takes a step whose values always fit. Returns false for any other. */
+static bool take_small_step(const struct adding *a, const struct step *s, const uint64_t *number)
+{
+    struct column_vector *v = a->batch->of[s->column];
+
+    for (uint32_t i = 0, row = a->row; i < a->n; i++, row++) {
+        if (s->kind == KIND_WORD)
+            (void)event_put_word(v, row, a->batch->word[s->column], number[i]);
+        else if (s->kind == KIND_FLAG)
+            column_put_bool(v, row, number[i] != 0);
+        else if (s->kind != KIND_INT && s->kind != KIND_RISK)
+            return false;
+        else if (number[i] != 0) /* a node, a region or a score */
+            column_put_int(v, row, (int32_t)(number[i] - (s->kind == KIND_RISK)));
+    }
+    return true;
 }
 
 static void take_step(struct adding *a, const struct step *s, struct source in)
@@ -178,7 +199,8 @@ static void take_step(struct adding *a, const struct step *s, struct source in)
     const struct source of_all = { in.number, in.pair, in.scale, in.text, NULL };
     bool has_zero = false;
 
-    if (!column_make_room(v, a->row, a->n))
+    if ((in.quote_time == NULL && take_small_step(a, s, in.number)) ||
+        !column_make_room(v, a->row, a->n))
         return;
     /* The compiler makes each loop twice, so that most of them need not look for a quote. */
     if (!(in.quote_time == NULL ? put_usual(a, s, of_all, &has_zero)
@@ -216,7 +238,9 @@ static void take_steps(struct adding *a, enum part part, const struct event_vect
                        bool is_beside_trade)
 {
     const struct part_steps *p = &event_parts[part];
-    const struct event_vector *vector = p->field == 0 ? events->top : events->detail;
+    const struct event_vector *vector = part == PART_ENRICHMENT ? events->enrichment
+                                        : p->field == 0         ? events->top
+                                                                : events->detail;
 
     for (const struct step *s = p->step; s < p->step + p->steps; s++) {
         struct source in = { 0 };
@@ -240,27 +264,46 @@ static void take_steps(struct adding *a, enum part part, const struct event_vect
     }
 }
 
+/* Keeps the bytes of the rows that their columns could not hold. Returns how many are rounded. */
+static int keep_unusual(const struct adding *a, const struct event_vectors *events)
+{
+    struct event_batch *b = a->batch;
+    int rounded = 0;
+
+    for (uint32_t i = 0; i < a->n; i++) {
+        const uint8_t *raw;
+
+        rounded += a->is_rounded[i];
+        b->is_changed |= a->is_changed[i];
+        if (b->of[EVENT_COLUMN_RAW] == NULL || !(a->is_rounded[i] || a->is_changed[i]))
+            continue;
+        const int bytes = events->restore(events, a->from + i, &raw);
+
+        if (bytes < 0)
+            return bytes;
+        column_put_text(b->of[EVENT_COLUMN_RAW], a->row + i, raw, (size_t)bytes);
+    }
+    return rounded;
+}
+
 int event_batch_add_vectors(struct event_batch *b, const struct event_vectors *events,
                             uint32_t from, uint32_t n)
 {
     const bool is_trade = events->type == sluice_v1_EventType_TRADE;
     struct adding a = { .batch = b, .from = from, .n = n, .row = b->rows.rows };
-    int rounded = 0;
 
     assert(n <= EVENT_BATCH_VECTOR_ROWS && from + n <= events->rows);
     assert(is_trade || events->type == sluice_v1_EventType_QUOTE);
-    assert(event_batch_takes_vectors(b));
     b->is_changed = b->view.is_bad = false;
     take_steps(&a, PART_EVENT, events, false);
+    take_steps(&a, PART_ENRICHMENT, events, false);
     take_steps(&a, is_trade ? PART_TRADE : PART_QUOTE, events, false);
     if (is_trade && events->quote != NULL) {
         take_steps(&a, PART_QUOTE_TIME, events->quote, true);
         take_steps(&a, PART_QUOTE, events->quote, true);
     }
     b->rows.rows = a.row + n;
-    for (uint32_t i = 0; b->decimals_needed > 0 && i < n; i++)
-        rounded += a.is_rounded[i];
-    return b->view.is_bad ? -EBADMSG : rounded;
+    return b->view.is_bad ? -EBADMSG : a.has_unusual ? keep_unusual(&a, events) : 0;
 }
 
 /* --- the fields that the columns need --------------------------------------------------------- */
@@ -292,9 +335,4 @@ uint32_t event_batch_fields(const struct event_batch *b)
             set |= b->of[s->column] != NULL ? fields_of(part, s) : 0;
     }
     return set;
-}
-
-bool event_batch_takes_vectors(const struct event_batch *b)
-{
-    return !b->has_part[PART_ENRICHMENT] && b->of[EVENT_COLUMN_RAW] == NULL;
 }

@@ -223,12 +223,12 @@ uint32_t export_fields(const struct export *x)
     return set == (EVENT_ALL_FIELDS | EVENT_ENRICHMENT) ? 0 : set;
 }
 
-bool export_takes_vectors(const struct export *x)
+uint32_t export_vector_fields(const struct export *x)
 {
-    const uint32_t fields = export_fields(x);
+    const uint32_t fields = export_fields(x) ?: UINT32_MAX;
+    const bool can_write = x->events != NULL || (fields & EVENT_ENRICHMENT) == 0;
 
-    return fields != 0 && (x->events != NULL ? event_batch_takes_vectors(x->events)
-                                             : (fields & EVENT_ENRICHMENT) == 0);
+    return has_stored_events(x->request) && can_write ? fields : 0;
 }
 
 /* --- batches ---------------------------------------------------------------------------------- */

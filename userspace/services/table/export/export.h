@@ -47,8 +47,13 @@ void export_close(struct export *x);
 
 /* As `fields` of struct answer_sink: what the columns need of each event. */
 uint32_t export_fields(const struct export *x);
-/* May export_vectors() be called? */
-bool export_takes_vectors(const struct export *x);
+/* The fields that export_vectors() needs, or 0 if it may not be called. */
+uint32_t export_vector_fields(const struct export *x);
+
+static inline bool export_takes_vectors(const struct export *x)
+{
+    return export_vector_fields(x) != 0;
+}
 
 /* Writes what comes before the first row. */
 int export_begin(struct export *x);
