@@ -7,6 +7,9 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include <unistd.h>
+
+#include "base/alloc.h"
 #include "base/job/pool.h"
 #include "base/protobuf/wire.h"
 #include "proto/event.pb.h"
@@ -79,6 +82,7 @@ static void make_all(unsigned threads, struct sorter_file ret[4])
     ret[3] = make(&s, 12, 10, "renamed");
     sorter_pass(&s, &ret[3]);
     assert_false(sorter_is_sealed(&s));
+    sorter_clear(&s);
     pool_stop();
 }
 
@@ -92,10 +96,43 @@ static void groups_made_ahead_follow_a_retry_a_shape_and_a_name(void **state)
         assert_int_equal(shared[i].checksum, alone[i].checksum);
 }
 
+static size_t resident_bytes(const struct sorter *s)
+{
+    static unsigned char is_resident[(64u << 20) / 4096];
+    const size_t page_bytes = (size_t)sysconf(_SC_PAGESIZE);
+    size_t bytes = 0;
+
+    assert_int_equal(mincore(s->arena, s->bytes_max, is_resident), 0);
+    for (size_t i = 0; i < s->bytes_max / page_bytes; i++)
+        bytes += (is_resident[i] & 1) * page_bytes;
+    return bytes;
+}
+
+static void an_empty_sorter_keeps_only_the_pages_of_its_last_rows(void **state)
+{
+    const unsigned rows[] = { 100, TRADES, 100 };
+    struct sorter s = { .bytes_max = 64u << 20 };
+    struct sorter_file file[3];
+
+    for (unsigned i = 0; i < 3; i++) {
+        add(&s, sluice_v1_EventType_TRADE, rows[i]);
+        const size_t used = s.arena_bytes;
+
+        assert_int_equal(sorter_seal(&s), 0);
+        file[i] = make(&s, 9, rows[i], "trade");
+        sorter_pass(&s, &file[i]);
+        assert_in_range(resident_bytes(&s), used, used + 2 * ALLOC_LARGE_BYTES);
+    }
+    assert_int_equal(file[2].checksum, file[0].checksum);
+    sorter_clear(&s);
+    assert_null(s.arena);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(groups_made_ahead_follow_a_retry_a_shape_and_a_name),
+        cmocka_unit_test(an_empty_sorter_keeps_only_the_pages_of_its_last_rows),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -11,9 +11,6 @@
  * 0. */
 bool event_fields_read(struct event_field *field, uint32_t fields, const void *data, size_t bytes);
 
-/* After that, for the view's trade: clears `cancels` and `corrects` if they hold other data. */
-void event_trade_fields_check(struct event_field *field, const struct event_view *v);
-
 /* The fields of the detail and of the enrichment. All are absent when there is none. */
 const struct event_field *event_detail(struct event_view *v);
 const struct event_field *event_enrichment(struct event_view *v);

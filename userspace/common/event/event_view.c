@@ -161,7 +161,8 @@ static const struct event_field *part(struct event_view *v, bool *is_read, uint3
     return field;
 }
 
-void event_trade_fields_check(struct event_field *field, const struct event_view *v)
+/* Clears `cancels` and `corrects` of the view's trade if they hold other data. */
+static void check_trade_fields(struct event_field *field, const struct event_view *v)
 {
     const struct event_field *trade = &v->top[sluice_v1_Event_trade_tag];
     const struct event_field *added = &v->top[sluice_v1_Event_enrichment_tag];
@@ -182,7 +183,7 @@ const struct event_field *event_detail(struct event_view *v)
     if (v->detail == sluice_v1_Event_trade_tag) {
         v->has_skipped |= (v->in[sluice_v1_Trade_cancels_tag].number |
                            v->in[sluice_v1_Trade_corrects_tag].number) != 0;
-        event_trade_fields_check(v->in, v);
+        check_trade_fields(v->in, v);
     }
     return v->in;
 }

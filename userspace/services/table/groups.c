@@ -63,7 +63,6 @@ static void advance(struct row_place *at, uint32_t rows)
 static int add_rows(const struct groups *all, struct group *g)
 {
     struct column_batch *b = event_batch_rows(g->batch);
-    struct event_out event = { 0 };
     int e;
 
     column_batch_clear(b);
@@ -72,13 +71,10 @@ static int add_rows(const struct groups *all, struct group *g)
         const struct sorted_row *row = all->order + g->at.series->end - left;
         const struct row *r = row->row;
 
-        for (size_t at = 0; at < 192 && PREFETCH_ROWS < left; at += 64)
+        for (size_t at = 0; at < 256 && PREFETCH_ROWS < left; at += 64)
             __builtin_prefetch((const uint8_t *)row[PREFETCH_ROWS].row + at);
-        event.event = r->bytes;
-        event.event_bytes = r->event_bytes;
-        event.enrichment_bytes = r->enrichment_bytes;
-        memcpy(event.enrichment, r->bytes + r->event_bytes, r->enrichment_bytes);
-        e = event_batch_add(g->batch, &event, NULL, type_name);
+        e = event_batch_add_written(g->batch, r->bytes, r->event_bytes, r->enrichment_bytes,
+                                    type_name);
         advance(&g->at, 1);
     } while (e >= 0 && b->rows < g->rows &&
              (b->rows % MEASURE_ROWS != 0 || column_batch_bytes(b) < PARQUET_GROUP_BYTES));

@@ -16,7 +16,7 @@ struct row {
     uint32_t series : 31;
     uint32_t amends : 1; /* it is a cancel or a correction */
     uint16_t event_bytes, enrichment_bytes;
-    uint8_t bytes[];
+    uint8_t bytes[]; /* COLUMN_SLACK_BYTES after them are readable */
 };
 
 static inline size_t row_bytes(const struct row *r)

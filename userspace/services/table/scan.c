@@ -52,8 +52,15 @@ void scan_fini(struct scan *s)
 int scan_begin(struct scan *s, const struct record_source *log, uint64_t first, uint64_t last,
                size_t memory_bytes, struct data_files *selection)
 {
+    struct sorter sorter = { .bytes_max = memory_bytes };
+
+    if (s->sorter.bytes_max == memory_bytes) {
+        sorter_empty(&s->sorter);
+        sorter = s->sorter;
+        s->sorter = (struct sorter){ 0 };
+    }
     scan_fini(s);
-    s->sorter.bytes_max = memory_bytes;
+    s->sorter = sorter;
     s->follower.last = last;
     follower_seek(&s->follower, log, first);
     if (selection == NULL)
@@ -316,7 +323,7 @@ static void turn_round(struct scan *s, const struct record_source *log)
         s->round.first = s->sorter.rows == 0 ? f->next : s->round.first;
         if (s->range != NULL || !is_scattered(&s->sorter))
             return;
-        sorter_clear(&s->sorter);
+        sorter_empty(&s->sorter);
         s->round.passes_left = PASSES;
         follower_seek(f, log, s->round.first);
     }
@@ -348,6 +355,8 @@ int scan_step(struct scan *s, struct scan_context *c)
     for (unsigned n = 0; n < STEP_RECORDS && bytes < STEP_BYTES && takes_more(&s->sorter); n++) {
         const int e = read_record(s, c);
 
+        if (e == 0 && s->sorter.rows == 0 && s->round.passes_left == 0)
+            sorter_clear(&s->sorter); /* no more events are coming for now */
         if (e <= 0)
             return e < 0 ? e : has_read_all(s) || s->round.passes_left > 0;
         job_beat();

@@ -6,23 +6,43 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
+#include "base/job/budget.h"
+#include "base/protobuf/short_text.h"
 #include "query/index/format/fields.h"
 #include "table/groups.h"
 
 #define SERIES_BYTES (2 * sizeof(struct series) + 4 * sizeof(uint32_t)) /* both arrays double */
 #define RECORD_BYTES_MAX                                                                           \
     (BLOCK_BYTES_MAX + BLOCK_EVENTS_MAX * (sizeof(struct row) + EVENT_OUT_ENRICHMENT_MAX + 8))
+#define AHEAD_BYTES                                                                                \
+    2048u /* a walk over the rows cannot tell the processor where the next ones are */
 
-void sorter_clear(struct sorter *s)
+static size_t arena_room(const struct sorter *s)
 {
+    return s->bytes_max + RECORD_BYTES_MAX + COLUMN_SLACK_BYTES;
+}
+
+void sorter_empty(struct sorter *s)
+{
+    const size_t kept = budget_is_tight() ? 0 : roundup(s->arena_bytes, ALLOC_LARGE_BYTES);
+
     groups_close(s->groups);
-    alloc_unmap(s->arena, s->bytes_max + RECORD_BYTES_MAX);
+    if (s->rows > 0 && s->arena != NULL && kept < arena_room(s))
+        (void)madvise(s->arena + kept, arena_room(s) - kept, MADV_DONTNEED);
     free(s->series);
     free(s->slot);
     free(s->order);
-    *s = (struct sorter){ .bytes_max = s->bytes_max };
+    *s = (struct sorter){ .bytes_max = s->bytes_max, .arena = s->arena };
+}
+
+void sorter_clear(struct sorter *s)
+{
+    sorter_empty(s);
+    alloc_unmap(s->arena, arena_room(s));
+    s->arena = NULL;
 }
 
 bool sorter_is_full(const struct sorter *s)
@@ -35,12 +55,13 @@ bool sorter_is_full(const struct sorter *s)
 static int make_room(struct sorter *s)
 {
     if (s->arena == NULL) {
-        s->arena = alloc_map(s->bytes_max + RECORD_BYTES_MAX, MAP_NORESERVE);
+        s->arena = alloc_map(arena_room(s), MAP_NORESERVE);
         if (s->arena == NULL)
             return -ENOMEM;
         (void)madvise(s->arena, s->bytes_max, MADV_HUGEPAGE);
-        arc4random_buf(s->hash_key, sizeof s->hash_key);
     }
+    if (s->slots == 0)
+        arc4random_buf(s->hash_key, sizeof s->hash_key);
     if (2 * s->series_n >= s->slots) {
         const size_t slots = s->slots > 0 ? 2 * s->slots : 64;
         uint32_t *slot = calloc(slots, sizeof *slot);
@@ -72,6 +93,12 @@ static int by_name(const void *x, const void *y)
     return memcmp(a->symbol, b->symbol, common) ?: (int)a->symbol_bytes - (int)b->symbol_bytes;
 }
 
+static inline bool is_same_series(const struct series *a, const struct series *b)
+{
+    return a->hash == b->hash && series_share_file(a, b) && a->symbol_bytes == b->symbol_bytes &&
+           short_equal(a->symbol, b->symbol, a->symbol_bytes);
+}
+
 /* Adds it if it is new. */
 static struct series *find_series(struct sorter *s, const struct series *like)
 {
@@ -82,7 +109,7 @@ static struct series *find_series(struct sorter *s, const struct series *like)
             s->series[s->series_n] = *like;
             *slot = (uint32_t)++s->series_n;
         }
-        if (s->series[*slot - 1].hash == like->hash && by_name(&s->series[*slot - 1], like) == 0)
+        if (is_same_series(&s->series[*slot - 1], like))
             return &s->series[*slot - 1];
     }
 }
@@ -166,6 +193,8 @@ int sorter_seal(struct sorter *s)
     for (size_t at = 0; at < s->arena_bytes;) {
         const struct row *r = (const struct row *)(s->arena + at);
 
+        for (size_t line = 0; line < 192; line += 64)
+            __builtin_prefetch(s->arena + at + AHEAD_BYTES + line);
         s->order[s->series[r->series].end++] = (struct sorted_row){ r->time_ns, r };
         at += row_bytes(r);
     }
@@ -306,5 +335,5 @@ void sorter_pass(struct sorter *s, const struct sorter_file *made)
 {
     s->next = made->series_end;
     if (s->next == s->series_n)
-        sorter_clear(s);
+        sorter_empty(s);
 }

@@ -7,7 +7,7 @@
  *
  * Thread:  one owner.
  * Memory:  bytes_max and one more record, and one file while that is made, with up to four row
- *          groups. None while it is empty.
+ *          groups. An empty one keeps the pages of its last rows, until sorter_clear().
  * Errors:  -ENOMEM, or those of table/columns/event_batch.h.
  */
 #ifndef SLUICE_TABLE_SORTER_H
@@ -43,6 +43,9 @@ struct sorter_file {
 };
 
 void sorter_clear(struct sorter *s);
+/* The same, but the next rows get the pages of these, because the kernel takes longer to provide
+ * new pages than the sorter takes to fill them. */
+void sorter_empty(struct sorter *s);
 
 /* Copies the event. Events with different numbers in `file` go into different files. */
 int sorter_add(struct sorter *s, const struct event_out *event, uint8_t type, uint32_t file);
@@ -57,7 +60,7 @@ size_t sorter_files(const struct sorter *s);
 
 /* Tells the facts of a sealed sorter's next file, and its series_end, without making it. */
 void sorter_describe(const struct sorter *s, struct sorter_file *ret);
-/* Makes the next file of a sealed sorter. It is the same one until sorter_pass(), which clears the
+/* Makes the next file of a sealed sorter. It is the same one until sorter_pass(), which empties the
  * sorter after the last one. */
 int sorter_make_file(struct sorter *s, struct table_shape shape, type_name_fn names,
                      struct sorter_file *ret);

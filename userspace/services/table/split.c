@@ -69,7 +69,7 @@ static int add_corrected(struct splitting *x, const struct event_out *trade, con
         return e;
     assert(corrected.event_bytes <= UINT16_MAX);
     if (!ALLOC_GROW(p->corrected, p->corrected_room, p->corrected_n + 1) ||
-        (r = malloc(sizeof *r + event_out_bytes(&corrected))) == NULL)
+        (r = malloc(sizeof *r + event_out_bytes(&corrected) + COLUMN_SLACK_BYTES)) == NULL)
         return -ENOMEM;
     *r = (struct row){ .time_ns = trade->time_ns,
                        .event_bytes = (uint16_t)corrected.event_bytes,

@@ -127,7 +127,7 @@ void column_batch_fini(struct column_batch *b)
         vector_fini(&b->vector[i]);
 }
 
-static bool vector_end(struct column_vector *v, uint32_t rows)
+int column_vector_end(struct column_vector *v, uint32_t rows)
 {
     const enum column_type type = v->column->type;
     bool ok = !v->failed && ((v->length == rows && v->room > 0) || column_pad(v, rows));
@@ -135,14 +135,14 @@ static bool vector_end(struct column_vector *v, uint32_t rows)
     if (ok && v->text == NULL && (type == COLUMN_TEXT || type == COLUMN_BINARY))
         ok = column_grow_text(v, 0);
     for (unsigned k = 0; ok && k < v->column->children; k++)
-        ok = vector_end(&v->child[k], v->child->length);
-    return ok;
+        ok = column_vector_end(&v->child[k], v->child->length) == 0;
+    return ok ? 0 : -ENOMEM;
 }
 
 int column_batch_end(struct column_batch *b)
 {
     for (unsigned i = 0; i < b->schema.columns; i++)
-        if (!vector_end(&b->vector[i], b->rows))
+        if (column_vector_end(&b->vector[i], b->rows) < 0)
             return -ENOMEM;
     return 0;
 }

@@ -50,6 +50,8 @@ int column_batch_init(struct column_batch *b, const struct column_schema *schema
 void column_batch_fini(struct column_batch *b);
 /* Fills all vectors up to `rows` with nulls, as the writers need them. Returns 0 or -ENOMEM. */
 int column_batch_end(struct column_batch *b);
+/* The same for one vector. */
+int column_vector_end(struct column_vector *v, uint32_t rows);
 void column_batch_clear(struct column_batch *b);
 /* About the memory that its rows take. It adds up all vectors, so ask once in many rows. A batch
  * must stay below 2 GiB. */

@@ -435,18 +435,17 @@ INLINE void take_steps(struct event_batch *b, const struct step *step, unsigned 
 INLINE void put_message(struct event_batch *b, enum part part, bool is_beside_trade)
 {
     const struct event_field *f = &b->view.top[event_parts[part].field];
-    struct event_field in[FIELDS];
+    const struct event_field *in;
 
-    if (!b->has_part[part] || f->data == NULL)
+    if (!b->has_part[part] || f->data == NULL ||
+        (part != PART_ENRICHMENT && b->view.detail != event_parts[part].field))
         return;
-    if (!event_fields_read(in, FIELDS, f->data, f->number) ||
-        in[event_parts[part].price_scale].number > EVENT_SCALE_MAX ||
+    in = part == PART_ENRICHMENT ? event_enrichment(&b->view) : event_detail(&b->view);
+    if (b->view.is_bad || in[event_parts[part].price_scale].number > EVENT_SCALE_MAX ||
         in[event_parts[part].size_scale].number > EVENT_SCALE_MAX) {
         b->view.is_bad = true;
         return;
     }
-    if (event_parts[part].field == sluice_v1_Event_trade_tag)
-        event_trade_fields_check(in, &b->view);
     b->price_scale = (unsigned)in[event_parts[part].price_scale].number;
     b->size_scale = (unsigned)in[event_parts[part].size_scale].number;
     take_steps(b, event_parts[part].step, event_parts[part].steps, in, is_beside_trade);
@@ -490,18 +489,16 @@ static int put_quote(struct event_batch *b, const struct event_out *quote)
     return 0;
 }
 
-int event_batch_add(struct event_batch *b, const struct event_out *event,
-                    const struct event_out *quote, const char *(*type_name)(unsigned type))
+/* Adds the event of b->view. `event` has the same bytes, and stays when the view moves on to the
+ * quote. */
+static int add_viewed(struct event_batch *b, const uint8_t *event, size_t event_bytes,
+                      const struct event_out *quote)
 {
     struct event_view *v = &b->view;
-    int e = look_at(b, event, type_name);
-    size_t raw_bytes;
-    bool needs_raw;
+    const size_t raw_bytes = MIN(event_bytes, event_sent_bytes(v));
+    bool needs_raw = b->of[EVENT_COLUMN_RAW] != NULL && event_has_own_fields(v);
+    int e = 0;
 
-    if (e < 0)
-        return e;
-    raw_bytes = MIN(event->event_bytes, event_sent_bytes(v));
-    needs_raw = b->of[EVENT_COLUMN_RAW] != NULL && event_has_own_fields(v);
     b->is_rounded = b->is_changed = false;
     take_steps(b, STEPS(of_event), v->top, false);
     put_message(b, PART_ENRICHMENT, false);
@@ -512,7 +509,20 @@ int event_batch_add(struct event_batch *b, const struct event_out *event,
         return e < 0 ? e : -EBADMSG;
     needs_raw |= b->is_rounded || b->is_changed;
     if (needs_raw && b->of[EVENT_COLUMN_RAW] != NULL)
-        column_put_text(b->of[EVENT_COLUMN_RAW], b->rows.rows, event->event, raw_bytes);
+        column_put_text(b->of[EVENT_COLUMN_RAW], b->rows.rows, event, raw_bytes);
     b->rows.rows++;
     return b->is_rounded;
+}
+
+int event_batch_add(struct event_batch *b, const struct event_out *event,
+                    const struct event_out *quote, const char *(*type_name)(unsigned type))
+{
+    return look_at(b, event, type_name) ?: add_viewed(b, event->event, event->event_bytes, quote);
+}
+
+int event_batch_add_written(struct event_batch *b, const uint8_t *written, size_t event_bytes,
+                            size_t enrichment_bytes, const char *(*type_name)(unsigned type))
+{
+    return event_view_init(&b->view, written, event_bytes + enrichment_bytes, NULL, 0, type_name)
+               ?: add_viewed(b, written, event_bytes, NULL);
 }

@@ -35,6 +35,10 @@ void event_batch_rename_trades(struct event_batch *b, const char *name);
  * type_name is as for event_view_init(). Returns 0, or 1 if a decimal was rounded. */
 int event_batch_add(struct event_batch *b, const struct event_out *event,
                     const struct event_out *quote, const char *(*type_name)(unsigned type));
+/* The same without a quote, for the bytes of event_out_write(). It saves a copy, because
+ * COLUMN_SLACK_BYTES after them have to be readable. */
+int event_batch_add_written(struct event_batch *b, const uint8_t *written, size_t event_bytes,
+                            size_t enrichment_bytes, const char *(*type_name)(unsigned type));
 
 /* The fields that event_batch_add() reads, as a set of event_vectors.h. */
 uint32_t event_batch_fields(const struct event_batch *b);

@@ -241,16 +241,28 @@ static int keep_page(void *arg, const void *data, size_t bytes)
     return pages->failed ? -ENOMEM : 0;
 }
 
+/* Events of one type leave most columns without a value. Those are not filled with nulls, which
+ * would take more memory than all values do. */
+static int encode_column(struct parquet_encoder *encoder, struct column_vector *v, uint32_t rows,
+                         struct parquet_chunk *ret)
+{
+    const bool is_empty = v->length == 0 && !v->failed;
+    int e = is_empty ? 0 : column_vector_end(v, rows);
+
+    for (unsigned k = 0; e == 0 && k < leaves_of(v->column); k++)
+        e = is_empty           ? parquet_chunk_write_nulls(encoder, v->child != NULL, rows, &ret[k])
+            : v->child != NULL ? parquet_chunk_write(encoder, v, &v->child[k], &ret[k])
+                               : parquet_chunk_write(encoder, NULL, v, &ret[k]);
+    return e;
+}
+
 static int encode(struct parquet_encoder **encoder, struct column_sink sink, struct column_batch *b,
                   struct parquet_chunk *ret)
 {
-    int e = column_batch_end(b) ?: *encoder == NULL ? parquet_encoder_open(encoder, sink) : 0;
+    int e = *encoder == NULL ? parquet_encoder_open(encoder, sink) : 0;
 
-    for (const struct column_vector *v = b->vector; v < b->vector + b->schema.columns; v++) {
-        for (unsigned k = 0; e == 0 && k < leaves_of(v->column); k++)
-            e = v->child != NULL ? parquet_chunk_write(*encoder, v, &v->child[k], ret++)
-                                 : parquet_chunk_write(*encoder, NULL, v, ret++);
-    }
+    for (unsigned i = 0; e == 0 && i < b->schema.columns; ret += leaves_of(b->schema.column[i++]))
+        e = encode_column(*encoder, &b->vector[i], b->rows, ret);
     return e;
 }
 

@@ -22,6 +22,10 @@
  * level 1 packs as well as level 3, in little more than half the time. */
 #define ZSTD_LEVEL     1
 #define ZSTD_MATCH_MIN 5
+/* Times, counters and ids are most like the value before them. A table of only 2^6 earlier places
+ * makes zstd keep to that one, which is quicker and takes fewer bytes than a match further back. */
+#define ZSTD_NEAR_HASH_LOG  6
+#define NEAR_TEXT_BYTES_MAX 24u /* on average */
 
 struct parquet_encoder {
     struct column_sink sink;
@@ -29,6 +33,7 @@ struct parquet_encoder {
     struct buffer page, packed;
     struct thrift header;
     uint32_t *at;    /* the places of the chunk's values that are not null */
+    size_t at_same;  /* so many of those are equal to their own number */
     uint16_t *index; /* of each of them in the dictionary */
     uint16_t *repetition, *definition;
     size_t at_room, index_room, repetition_room, definition_room;
@@ -99,15 +104,13 @@ bool parquet_value_is_less(enum column_type type, struct parquet_value a, struct
     return is_less(parquet_width(type), a, b);
 }
 
-static void find_bounds(struct parquet_chunk *c, const struct column_vector *v, const uint32_t *at,
-                        size_t n)
+__attribute__((always_inline)) static inline void find_bounds_of(struct parquet_chunk *c,
+                                                                 const struct column_vector *v,
+                                                                 unsigned width, const uint32_t *at,
+                                                                 size_t n)
 {
-    const unsigned width = parquet_width(v->column->type);
-    struct parquet_value lower, upper;
+    struct parquet_value lower = parquet_value_at(v, width, at[0]), upper = lower;
 
-    if (n == 0)
-        return;
-    lower = upper = parquet_value_at(v, width, at[0]);
     for (size_t i = 1; i < n; i++) {
         const struct parquet_value value = parquet_value_at(v, width, at[i]);
 
@@ -118,6 +121,22 @@ static void find_bounds(struct parquet_chunk *c, const struct column_vector *v, 
     }
     c->lower = lower;
     c->upper = upper;
+}
+
+/* The loop is compiled apart for the usual widths. */
+static void find_bounds(struct parquet_chunk *c, const struct column_vector *v, const uint32_t *at,
+                        size_t n)
+{
+    const unsigned width = parquet_width(v->column->type);
+
+    if (n == 0)
+        return;
+    if (width == 8)
+        find_bounds_of(c, v, 8, at, n);
+    else if (width == 16)
+        find_bounds_of(c, v, 16, at, n);
+    else
+        find_bounds_of(c, v, width, at, n);
 }
 
 /* --- pages ------------------------------------------------------------------------------------ */
@@ -199,21 +218,18 @@ static size_t put_nested_levels(struct parquet_encoder *e, const struct column_v
                                 const struct column_vector *v, uint32_t from, uint32_t to)
 {
     const uint32_t *offset = parent->values;
+    uint16_t *const repetition = e->repetition, *const definition = e->definition;
+    const bool is_optional = !v->column->required;
     size_t n = 0;
 
-    if (parent->nulls == parent->length) {
-        put_levels(&e->page, NULL, to - from, 1, 0);
-        put_levels(&e->page, NULL, to - from, 2, 0);
-        return to - from;
-    }
     for (uint32_t row = from; row < to; row++) {
         if (offset[row] == offset[row + 1]) {
-            e->repetition[n] = 0;
-            e->definition[n++] = column_is_valid(parent, row);
+            repetition[n] = 0;
+            definition[n++] = column_is_valid(parent, row);
         }
         for (uint32_t at = offset[row]; at < offset[row + 1]; at++) {
-            e->repetition[n] = at > offset[row];
-            e->definition[n++] = 2 + (!v->column->required && column_is_valid(v, at));
+            repetition[n] = at > offset[row];
+            definition[n++] = 2 + (is_optional && column_is_valid(v, at));
         }
     }
     put_levels(&e->page, e->repetition, n, 1, 0);
@@ -273,7 +289,7 @@ static int write_data_pages(struct parquet_encoder *e, const struct column_vecto
         if (!ALLOC_GROW(e->repetition, e->repetition_room, levels) ||
             !ALLOC_GROW(e->definition, e->definition_room, levels))
             return -ENOMEM;
-        end = v->nulls == 0 ? place : end;
+        end = to == rows ? values : v->nulls == 0 ? place : end;
         while (end < values && e->at[end] < place)
             end++;
         levels = parent != NULL ? put_nested_levels(e, parent, v, (uint32_t)from, (uint32_t)to)
@@ -291,6 +307,44 @@ static int write_data_pages(struct parquet_encoder *e, const struct column_vecto
     return rc;
 }
 
+/* Fills e->at. */
+static void find_values(struct parquet_encoder *e, const struct column_vector *v, size_t values)
+{
+    uint32_t *const place = e->at;
+
+    if (v->nulls == 0) {
+        for (size_t at = e->at_same; at < values; at++)
+            place[at] = (uint32_t)at;
+        e->at_same = MAX(e->at_same, values);
+        return;
+    }
+    e->at_same = 0;
+    for (uint32_t at = 0, n = 0; n < values; at++) {
+        place[n] = at;
+        n += column_is_valid(v, at);
+    }
+}
+
+static bool has_near_matches(const struct column_vector *parent, const struct column_vector *v)
+{
+    const enum column_type type = v->column->type;
+
+    if (type == COLUMN_TEXT && parent == NULL)
+        return ((const uint32_t *)v->values)[v->length] <=
+               (size_t)(v->length - v->nulls) * NEAR_TEXT_BYTES_MAX;
+    return type == COLUMN_LONG || type == COLUMN_TIME;
+}
+
+int parquet_chunk_write_nulls(struct parquet_encoder *e, bool is_nested, uint32_t rows,
+                              struct parquet_chunk *ret)
+{
+    *ret = (struct parquet_chunk){ .values = rows, .nulls = rows, .data_pages = 1 };
+    put_levels(&e->page, NULL, rows, 1, 0);
+    if (is_nested)
+        put_levels(&e->page, NULL, rows, 2, 0);
+    return write_page(e, ret, PARQUET_DATA_PAGE, rows, PARQUET_PLAIN);
+}
+
 int parquet_chunk_write(struct parquet_encoder *e, const struct column_vector *parent,
                         const struct column_vector *v, struct parquet_chunk *ret)
 {
@@ -302,11 +356,13 @@ int parquet_chunk_write(struct parquet_encoder *e, const struct column_vector *p
     if (!ALLOC_GROW(e->at, e->at_room, values + 1) ||
         !ALLOC_GROW(e->index, e->index_room, values + 1))
         return -ENOMEM;
-    for (uint32_t at = 0, n = 0; n < values; at++) {
-        e->at[n] = at;
-        n += v->nulls == 0 || column_is_valid(v, at);
-    }
-    if (!parquet_dictionary_make(&e->dictionary, v, e->at, values, e->index)) {
+    find_values(e, v, values);
+    const bool has_dictionary = parquet_dictionary_make(&e->dictionary, v, e->at, values, e->index);
+
+    (void)ZSTD_CCtx_setParameter(e->zstd, ZSTD_c_hashLog,
+                                 !has_dictionary && has_near_matches(parent, v) ? ZSTD_NEAR_HASH_LOG
+                                                                                : 0);
+    if (!has_dictionary) {
         find_bounds(ret, v, e->at, values);
         return write_data_pages(e, parent, v, values, ret);
     }

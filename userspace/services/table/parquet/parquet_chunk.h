@@ -32,6 +32,10 @@ void parquet_encoder_close(struct parquet_encoder *e);
 int parquet_chunk_write(struct parquet_encoder *e, const struct column_vector *parent,
                         const struct column_vector *v, struct parquet_chunk *ret);
 
+/* The same for a column without any value, which may be in a list or a map. */
+int parquet_chunk_write_nulls(struct parquet_encoder *e, bool is_nested, uint32_t rows,
+                              struct parquet_chunk *ret);
+
 /* Is a less than b, in Parquet's order for the type? */
 bool parquet_value_is_less(enum column_type type, struct parquet_value a, struct parquet_value b);
 

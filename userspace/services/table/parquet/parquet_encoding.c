@@ -13,6 +13,13 @@
 #define DICTIONARY_BYTES_MAX (1u << 20)
 #define REPEATS_MIN          16u /* with fewer, zstd does better without a dictionary */
 #define PROBES_MAX           64u /* values that were made to collide get no dictionary */
+#define BLOCK_VALUES         64u /* a value that repeats is compared with so many at once */
+
+/* Do the n places follow each other, without a null between them? */
+static inline bool are_dense(const uint32_t *at, size_t n)
+{
+    return n > 0 && at[n - 1] - at[0] == n - 1;
+}
 
 /* --- PLAIN ------------------------------------------------------------------------------------ */
 
@@ -55,8 +62,12 @@ void parquet_put_plain(struct buffer *out, const struct column_vector *v, const 
     size_t bytes = n * column_width(type);
     uint8_t *to;
 
-    for (size_t i = 0; column_has_offsets(type) && i < n; i++)
-        bytes += parquet_value_at(v, 0, at[i]).bytes;
+    if (column_has_offsets(type) && are_dense(at, n))
+        bytes +=
+            ((const uint32_t *)v->values)[at[n - 1] + 1] - ((const uint32_t *)v->values)[at[0]];
+    else
+        for (size_t i = 0; column_has_offsets(type) && i < n; i++)
+            bytes += parquet_value_at(v, 0, at[i]).bytes;
     to = buffer_room(out, bytes);
     if (to == NULL)
         return;
@@ -66,6 +77,8 @@ void parquet_put_plain(struct buffer *out, const struct column_vector *v, const 
         to = put_decimals(to, v->values, at, n);
     else if (column_has_offsets(type))
         to = put_texts(to, v, at, n);
+    else if (are_dense(at, n))
+        to = mempcpy(to, parquet_value_at(v, column_width(type), at[0]).data, bytes);
     else if (type == COLUMN_INT)
         for (size_t i = 0; i < n; i++)
             to = mempcpy(to, (const int32_t *)v->values + at[i], 4);
@@ -82,16 +95,28 @@ static uint8_t *put_run(uint8_t *to, uint16_t number, size_t n, unsigned bits)
     return mempcpy(wire_put_varint(to, n << 1), &number, (bits + 7) / 8);
 }
 
+/* Moves the lowest `bits` of each of four numbers together. */
+static inline uint64_t pack_four(const uint16_t *number, unsigned bits)
+{
+    uint64_t x;
+
+    memcpy(&x, number, sizeof x);
+    x = (x & 0x0000ffff0000ffff) | (x >> 16 & 0x0000ffff0000ffff) << bits;
+    return (uint32_t)x | x >> 32 << 2 * bits;
+}
+
 /* In groups of eight. Only the last group of a page may be filled up with zeros. */
 static uint8_t *put_packed(uint8_t *to, const uint16_t *number, size_t n, unsigned bits)
 {
     if (n > 0)
         to = wire_put_varint(to, (n + 7) / 8 << 1 | 1);
     for (size_t i = 0; i < n; i += 8, to += bits) {
-        unsigned __int128 group = 0;
+        uint16_t last[8] = { 0 };
+        const uint16_t *eight =
+            i + 8 <= n ? number + i : memcpy(last, number + i, (n - i) * sizeof *last);
+        const unsigned __int128 group =
+            pack_four(eight, bits) | (unsigned __int128)pack_four(eight + 4, bits) << 4 * bits;
 
-        for (size_t k = MIN(n, i + 8); k > i; k--)
-            group = group << bits | number[k - 1];
         memcpy(to, &group, sizeof group);
     }
     return to;
@@ -106,8 +131,11 @@ void parquet_put_hybrid(struct buffer *out, const uint16_t *number, size_t n, un
     if (to == NULL)
         return;
     while (at < n) {
-        size_t end = at + 1;
+        const uint64_t four = number[at] * 0x0001000100010001u;
+        size_t end = at;
 
+        while (end + 4 <= n && memcmp(number + end, &four, sizeof four) == 0)
+            end += 4;
         while (end < n && number[end] == number[at])
             end++;
         if (end - at < RUN_MIN) {
@@ -146,6 +174,22 @@ static inline uint32_t hash_of(struct parquet_value v, unsigned width)
     return (uint32_t)((word ^ word >> 32) * 0x9e3779b97f4a7c15u >> 32);
 }
 
+/* Are the BLOCK_VALUES values after at[0] the same as that one? */
+__attribute__((always_inline)) static inline bool block_repeats(const struct column_vector *v,
+                                                                unsigned width, const uint32_t *at)
+{
+    const struct parquet_value first = parquet_value_at(v, width, at[0]);
+    const uint32_t *offset = (const uint32_t *)v->values + at[0] + 1;
+    uint32_t other_lengths = 0;
+
+    if (!are_dense(at, BLOCK_VALUES + 1))
+        return false;
+    for (size_t i = 0; width == 0 && i < BLOCK_VALUES; i++)
+        other_lengths |= (offset[i + 1] - offset[i]) ^ first.bytes;
+    return other_lengths == 0 &&
+           memcmp(first.data, first.data + first.bytes, (size_t)BLOCK_VALUES * first.bytes) == 0;
+}
+
 /* It is compiled for each width, so that values are compared without a call. */
 __attribute__((always_inline)) static inline bool
 dictionary_make(struct parquet_dictionary *d, const struct column_vector *v, unsigned width,
@@ -153,7 +197,9 @@ dictionary_make(struct parquet_dictionary *d, const struct column_vector *v, uns
 {
     const uint32_t entries_max =
         (uint32_t)MIN(MAX(n / REPEATS_MIN, MIN(n / 2, 256)), PARQUET_DICTIONARY_MAX);
+    struct parquet_value before = { 0 };
     uint32_t slots = 16;
+    uint16_t index = 0; /* of `before` */
     size_t bytes = 0;
 
     while (slots < 2 * entries_max)
@@ -164,10 +210,15 @@ dictionary_make(struct parquet_dictionary *d, const struct column_vector *v, uns
         const struct parquet_value value = parquet_value_at(v, width, at[i]);
         uint32_t slot, entry, probes = 0;
 
-        if (i > 0 && is_same(value, parquet_value_at(v, width, at[i - 1]))) {
-            ret_index[i] = ret_index[i - 1];
+        if (i > 0 && is_same(value, before)) {
+            ret_index[i] = index;
+            for (; i % BLOCK_VALUES == 0 && i + BLOCK_VALUES < n && block_repeats(v, width, at + i);
+                 i += BLOCK_VALUES)
+                for (size_t k = 1; k <= BLOCK_VALUES; k++)
+                    ret_index[i + k] = index;
             continue;
         }
+        before = value;
         slot = hash_of(value, width) & (slots - 1);
         while ((entry = d->slot[slot]) != 0 &&
                !is_same(value, parquet_value_at(v, width, d->at[entry - 1]))) {
@@ -182,7 +233,7 @@ dictionary_make(struct parquet_dictionary *d, const struct column_vector *v, uns
             d->at[d->entries] = at[i];
             entry = d->slot[slot] = ++d->entries;
         }
-        ret_index[i] = (uint16_t)(entry - 1);
+        ret_index[i] = index = (uint16_t)(entry - 1);
     }
     return n > 0;
 }
