@@ -9,6 +9,8 @@
 #include "cluster/columns/numbers_wide.h"
 
 #define WIDTH_LOADED_MAX 56u /* one load of 8 bytes has such a code at any bit, or one of 64 bits */
+#define SAMPLE_STRIDE    7u  /* few patterns repeat with that period */
+#define SAMPLE_MIN       64u
 
 static unsigned bits_of(uint64_t x) { return x != 0 ? 64 - (unsigned)__builtin_clzll(x) : 0; }
 
@@ -94,21 +96,50 @@ static void try_widths(struct choice *best, enum numbers_form form, const uint16
     }
 }
 
-static struct choice choose(const uint64_t *x, uint32_t n, uint64_t range)
+/* Of many numbers, a sample is enough to tell the best form. */
+static enum numbers_form choose_form(const uint64_t *x, uint32_t n, uint64_t range)
 {
+    const uint32_t stride = n >= SAMPLE_STRIDE * SAMPLE_MIN ? SAMPLE_STRIDE : 1;
     struct choice best = { .bits = UINT64_MAX };
     uint16_t count[NUMBERS_FORMS][65] = { { 0 } };
-    uint64_t before = 0;
 
-    for (uint32_t i = 0; i < n; before = x[i++]) {
+    for (uint32_t i = stride - 1; i < n; i += stride) {
 #pragma GCC unroll 3
         for (enum numbers_form form = 0; form < NUMBERS_FORMS; form++)
-            count[form][bits_of(code_of(form, x[i], before, range))]++;
+            count[form][bits_of(code_of(form, x[i], i > 0 ? x[i - 1] : 0, range))]++;
     }
     for (enum numbers_form form = 0;
          form < (range <= INT64_MAX ? NUMBERS_FORMS : NUMBERS_RISING_STEPS); form++)
-        try_widths(&best, form, count[form], n);
+        try_widths(&best, form, count[form], n / stride);
+    return best.form;
+}
+
+__attribute__((always_inline)) static inline struct choice
+encode_as(enum numbers_form form, uint64_t *x, uint32_t n, uint64_t range)
+{
+    struct choice best = { .bits = UINT64_MAX };
+    uint16_t count[65] = { 0 };
+    uint64_t before = 0;
+
+    for (uint32_t i = 0; i < n; i++) {
+        const uint64_t code = code_of(form, x[i], before, range);
+
+        before = x[i];
+        x[i] = code;
+        count[bits_of(code)]++;
+    }
+    try_widths(&best, form, count, n);
     return best;
+}
+
+/* Replaces the numbers by their codes. The loop is compiled for each form. */
+static struct choice encode(uint64_t *x, uint32_t n, uint64_t range)
+{
+    const enum numbers_form form = choose_form(x, n, range);
+
+    return form == NUMBERS_PLAIN          ? encode_as(NUMBERS_PLAIN, x, n, range)
+           : form == NUMBERS_SIGNED_STEPS ? encode_as(NUMBERS_SIGNED_STEPS, x, n, range)
+                                          : encode_as(NUMBERS_RISING_STEPS, x, n, range);
 }
 
 static uint8_t *put_codes(uint8_t *to, const uint64_t *code, uint32_t n, unsigned width)
@@ -149,13 +180,11 @@ uint8_t *numbers_pack(uint8_t to[NUMBERS_BYTES_MAX], const uint64_t *value, uint
 
     for (uint32_t i = 0; i < n; i++)
         x[i] = divide(&d, value[i] - lowest);
-    const struct choice c = choose(x, n, range);
+    const struct choice c = encode(x, n, range);
     const uint64_t head[] = { unit, range, c.form, c.width, c.exceptions };
 
     for (size_t i = 0; i < sizeof head / sizeof *head; i++)
         to = wire_put_varint(to, head[i]);
-    for (uint32_t i = n; i-- > 0;)
-        x[i] = code_of(c.form, x[i], i > 0 ? x[i - 1] : 0, range);
     to = put_codes(to, x, n, c.width);
     for (uint32_t i = 0, before = 0, left = c.exceptions; left > 0; i++) {
         assert(i < n);

@@ -47,9 +47,18 @@ void shredder_fini(struct shredder *s)
 /* False also if the varint is longer than it has to be. */
 INLINE bool take_varint(struct wire *w, uint64_t *ret)
 {
-    const uint8_t *from = w->at;
+    struct wire_number n;
 
-    return wire_varint(w, ret) && (w->at == from + 1 || w->at[-1] != 0);
+    if (w->at < w->end && *w->at < 0x80) {
+        *ret = *w->at++;
+        return true;
+    }
+    n = wire_varint_long(*w);
+    if (n.end == NULL)
+        return false;
+    *ret = n.value;
+    w->at = n.end;
+    return n.end[-1] != 0;
 }
 
 INLINE bool take_text(struct wire *w, struct wire *ret)

@@ -17,7 +17,11 @@
 
 #define LEVEL           1     /* zstd's */
 #define WORDS_BYTES_MAX 2048u /* of a dictionary */
-#define AHEAD           8u    /* rows; a symbol's events are far from each other in memory */
+#define AHEAD           24u   /* rows; a symbol's events are far from each other in memory */
+/* An id is most like the one before it. A table of only 2^6 earlier places makes zstd keep to that
+ * one, which is quicker and takes fewer bytes than a match further back. */
+#define NEAR_HASH_LOG  6
+#define NEAR_BYTES_MAX 24u /* of such texts, on average */
 
 /* The events of one type and symbol. */
 struct key {
@@ -274,13 +278,17 @@ static void sort_rows(struct stripe_writer *w, uint32_t ret_end[BLOCK_TYPES])
 
 /* --- chunks ----------------------------------------------------------------------------------- */
 
-static void put_compressed(struct stripe_writer *w, struct buffer *to, const struct buffer *plain)
+/* hash_log 0 is zstd's own choice. */
+static void put_compressed(struct stripe_writer *w, struct buffer *to, const struct buffer *plain,
+                           int hash_log)
 {
     size_t bytes = ZSTD_compressBound(plain->bytes);
     void *room = buffer_room(to, bytes);
 
+    (void)ZSTD_CCtx_setParameter(w->zstd, ZSTD_c_compressionLevel, LEVEL);
+    (void)ZSTD_CCtx_setParameter(w->zstd, ZSTD_c_hashLog, hash_log);
     if (room != NULL && !plain->failed)
-        bytes = ZSTD_compressCCtx(w->zstd, room, bytes, plain->data, plain->bytes, LEVEL);
+        bytes = ZSTD_compress2(w->zstd, room, bytes, plain->data, plain->bytes);
     to->failed |= plain->failed || ZSTD_isError(bytes);
     to->bytes += to->failed ? 0 : bytes;
 }
@@ -289,6 +297,30 @@ static void put_compressed(struct stripe_writer *w, struct buffer *to, const str
 static void put_piece(struct buffer *list, const struct buffer *b, size_t from)
 {
     PUT(list, b->bytes - from, b->bytes > from ? crc32c(0, b->data + from, b->bytes - from) : 0);
+}
+
+/* Unless it is inlined, gcc drops the call as one without effect. */
+__attribute__((always_inline)) static inline void
+prefetch_text(const uint8_t *texts, const uint64_t *value, uint32_t i, uint32_t n)
+{
+    __builtin_prefetch(texts + (value[MIN(i + AHEAD, n - 1)] >> 32));
+}
+
+/* Its first, middle and last bytes tell most texts apart. Others are only compared more often. */
+static inline uint32_t hash_word(const uint8_t *text, uint32_t bytes)
+{
+    uint32_t head = 0, middle = 0, tail = 0;
+
+    if (bytes >= sizeof head) {
+        memcpy(&head, text, sizeof head);
+        memcpy(&tail, text + bytes - sizeof tail, sizeof tail);
+        memcpy(&middle, text + (bytes - sizeof middle) / 2, sizeof middle);
+    } else if (bytes > 0) {
+        head = text[0] | text[bytes / 2] << 8 | text[bytes - 1] << 16;
+    }
+    return (uint32_t)((((uint64_t)tail << 32 | head) + middle * 0x85ebca6bull + bytes) *
+                          0x9e3779b97f4a7c15u >>
+                      56);
 }
 
 /* Finds the distinct texts, and which one each row has. Returns their number, or 0 if there are too
@@ -304,11 +336,12 @@ static unsigned find_words(const uint8_t *texts, const uint64_t *value, uint32_t
         const uint32_t bytes = (uint32_t)value[i];
         uint32_t at;
 
+        prefetch_text(texts, value, i, n);
         if (i > 0 && value[i] == value[i - 1]) {
             ret_code[i] = ret_code[i - 1];
             continue;
         }
-        for (at = crc32c(0, text, bytes); slot[at %= sizeof slot] != 0; at++) {
+        for (at = hash_word(text, bytes); slot[at %= sizeof slot] != 0; at++) {
             const uint64_t known = word[slot[at] - 1];
 
             if ((uint32_t)known == bytes && short_equal(texts + (known >> 32), text, bytes))
@@ -344,9 +377,12 @@ static uint8_t *put_texts(struct stripe_writer *w, uint8_t *to, const uint64_t *
         bytes += number[i] = (uint32_t)value[i];
     w->scratch.bytes = 0;
     plain = buffer_room(&w->scratch, bytes);
-    for (uint32_t i = 0; plain != NULL && i < n; w->scratch.bytes += number[i++])
+    for (uint32_t i = 0; plain != NULL && i < n; w->scratch.bytes += number[i++]) {
+        prefetch_text(texts, value, i, n);
         short_copy(plain + w->scratch.bytes, texts + (value[i] >> 32), number[i]);
-    put_compressed(w, &w->heavy, &w->scratch);
+    }
+    put_compressed(w, &w->heavy, &w->scratch,
+                   bytes <= (size_t)n * NEAR_BYTES_MAX ? NEAR_HASH_LOG : 0);
     return numbers_pack(wire_put_varint(wire_put_varint(to, offset), w->heavy.bytes - offset),
                         number, n);
 }
@@ -376,9 +412,11 @@ static void gather_rows(struct stripe_writer *w, const uint16_t *place, uint32_t
     for (uint32_t i = 0; i < n; i++) {
         const struct row *row = &w->row[place[i]];
         const struct shred_layout *l = &w->shredder.layout[row->layout];
+        const uint64_t *soon = &cells[w->row[place[MIN(i + AHEAD / 2, n - 1)]].first_cell];
 
         __builtin_prefetch(&w->row[place[i + AHEAD]]);
-        __builtin_prefetch(&cells[w->row[place[MIN(i + AHEAD / 2, n - 1)]].first_cell]);
+        __builtin_prefetch(soon);
+        __builtin_prefetch(soon + 8);
         for (unsigned k = 0; !has_layout[row->layout] && k < l->cells; k++) {
             if (!ret_has[l->column[k]])
                 memset(w->value[l->column[k]], 0, n * sizeof **w->value);
@@ -457,7 +495,7 @@ static void put_last_piece(struct stripe_writer *w, struct buffer *to, const str
     const size_t offset = to->bytes;
 
     if (plain->bytes > 0 || plain->failed)
-        put_compressed(w, to, plain);
+        put_compressed(w, to, plain, 0);
     put_piece(&w->list[PIECES], to, offset);
 }
 
@@ -476,7 +514,7 @@ static void put_directory(struct stripe_writer *w, struct buffer *to)
     }
     assert(w->scratch.bytes <= STRIPE_DIRECTORY_MAX && w->chunks <= STRIPE_CHUNKS_MAX);
     buffer_put(to, &crc, sizeof crc);
-    put_compressed(w, to, &w->scratch);
+    put_compressed(w, to, &w->scratch, 0);
     if (to->failed)
         return;
     crc = crc32c(0, to->data + offset + sizeof crc, to->bytes - offset - sizeof crc);

@@ -33,7 +33,9 @@ static inline void short_copy(uint8_t *to, const uint8_t *from, size_t bytes)
     }
 }
 
-static inline bool short_ends_equal(const uint8_t *a, const uint8_t *b, size_t bytes, size_t word)
+/* Only with a constant `word` does memcmp() need no call. */
+__attribute__((always_inline)) static inline bool
+short_ends_equal(const uint8_t *a, const uint8_t *b, size_t bytes, size_t word)
 {
     return memcmp(a, b, word) == 0 && memcmp(a + bytes - word, b + bytes - word, word) == 0;
 }
