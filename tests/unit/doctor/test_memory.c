@@ -296,6 +296,20 @@ static void the_plan_lowers_caches_first_and_never_segments(void **state)
     assert_true(c->log.segment_bytes == 64 * MIB && c->archive.pack_bytes == 64 * MIB);
 }
 
+static void full_caches_leave_room_for_packs_an_index_and_readers(void **state)
+{
+    struct memory_plan plan;
+    const struct config *c;
+    uint64_t mib = 512;
+
+    do
+        c = planned("{jobs: {threads: 1}, table: {url: /t}}", ++mib, &plan);
+    while (c->table.memory_bytes_max < 512 * MIB);
+    assert_true(budget_usable(mib * MIB) - memory_without_jobs(c, mib * MIB) -
+                    c->log.unpacked_bytes_max - c->log.cache_bytes_max >=
+                c->log.segment_bytes / 2 + plan.budget.index_bytes + mib * MIB / 8 + 40 * MIB);
+}
+
 static void a_soft_limit_of_version_1_counts_as_far_as_the_node_can_work(void **state)
 {
     struct memory_plan plan;
@@ -381,6 +395,7 @@ int main(void)
         TEST(rings_shrink_only_if_no_other_key_makes_room),
         TEST(a_feed_counts_with_its_window_and_its_held_copies),
         TEST(the_plan_lowers_caches_first_and_never_segments),
+        TEST(full_caches_leave_room_for_packs_an_index_and_readers),
         TEST(a_soft_limit_of_version_1_counts_as_far_as_the_node_can_work),
         TEST(a_plan_holds_until_a_restart_would_make_the_node_smaller),
         TEST(the_log_cache_is_small_on_a_small_node),

@@ -13,6 +13,9 @@
 #define LEAN_INDEX_TIMES 2u         /* as MEMORY_INDEX_TIMES, on a tight node */
 #define READER_BYTES     (16 * MIB) /* one download on a tight node */
 #define READERS_PARTS    8u         /* ample room for readers is one such part of the limit */
+/* The readers' cache of frames and stripes (30 MiB), and the packer's stripe. Only ample room has
+ * that, because the cache shrinks by itself near the limit. */
+#define PACKS_BYTES (40 * MIB)
 
 enum key { THREADS, TABLE, PIECES, UNPACKED, DEDUPE, BLOCKS, RECENT, QUEUE, RING, KEYS };
 _Static_assert(KEYS == MEMORY_KEYS, "the plan can list each key");
@@ -94,9 +97,10 @@ static bool leaves(const struct config *c, uint64_t limit, uint64_t bytes)
 
 static void apply(struct config *c, uint64_t limit, const struct cut *cut)
 {
-    const uint64_t room = cut->wanted == AMPLE
-                              ? largest_job_bytes(c, MEMORY_INDEX_TIMES) + limit / READERS_PARTS
-                              : largest_job_bytes(c, LEAN_INDEX_TIMES) + READER_BYTES;
+    const uint64_t room =
+        cut->wanted == AMPLE
+            ? largest_job_bytes(c, MEMORY_INDEX_TIMES) + limit / READERS_PARTS + PACKS_BYTES
+            : largest_job_bytes(c, LEAN_INDEX_TIMES) + READER_BYTES;
 
     assert(cut->step <= cut->least);
     while (is_in_use(c, cut->key) && get(c, cut->key) > cut->least && !leaves(c, limit, room))
