@@ -1,5 +1,5 @@
 /*
- * numbers.c - chooses the form and the width that take the fewest bits, and reads them.
+ * numbers.c - chooses a form and a width that take few bits, and reads them.
  */
 #include "cluster/columns/numbers.h"
 
