@@ -227,6 +227,9 @@ struct cluster_app {
     /* The node has no entries up to this index: they are archived or removed. Called before open(),
      * and when that index moves. May be NULL. */
     void (*based)(void *arg, uint64_t index);
+    /* The last entry in a local pack, or 0 until the upgrade to 0.9 is finished. Called before
+     * open(), and then now and again. May be NULL. */
+    void (*packed)(void *arg, uint64_t index);
     /* The start is over: nothing is applied as APPLY_START any more. */
     void (*opened)(void *arg);
     /* All that it has from load() and open() on is forgotten; it may be opened again, also with a
@@ -478,6 +481,8 @@ void cluster_stop(struct cluster *c);
 
 /* Wakes the cluster thread after cluster_link_submit(). Any thread. */
 void cluster_wake(struct cluster *c);
+/* Has the segment of this record checked next, and repaired if it is damaged. Any thread. */
+void cluster_want_scrub(struct cluster *c, uint64_t index);
 
 /* A random key that the whole cluster shares (Genesis.hash_key). Constant after begun(). */
 const uint8_t *cluster_hash_key(const struct cluster *c);

@@ -63,6 +63,12 @@ void cluster_note(char note[LOG_ERROR_BYTES], const char *event, const char *for
 
 void cluster_wake(struct cluster *c) { wake_up(&c->wake); }
 
+void cluster_want_scrub(struct cluster *c, uint64_t index)
+{
+    atomic_store(&c->scrub_wanted, index);
+    job_wake(&c->scrub_job);
+}
+
 void cluster_take_hash_key(struct cluster *c, const uint8_t key[HASH_KEY_BYTES])
 {
     if (memcmp(c->genesis_hash_key, key, HASH_KEY_BYTES) != 0)

@@ -297,11 +297,4 @@ static inline void cluster_want_pack(struct cluster *c, uint64_t index)
 /* Other threads read the key, so it is not written again when the log is opened again. */
 void cluster_take_hash_key(struct cluster *c, const uint8_t key[HASH_KEY_BYTES]);
 
-/* Has the segment of this record checked next. Any thread. */
-static inline void cluster_want_scrub(struct cluster *c, uint64_t index)
-{
-    atomic_store(&c->scrub_wanted, index);
-    job_wake(&c->scrub_job);
-}
-
 #endif

@@ -304,6 +304,8 @@ int log_prune(struct log *l, const struct log_origin *base);
 int log_prune_disk(struct disk *d, const struct log_origin *base);
 /* The segments first..last are in a local pack of so many bytes now. */
 void log_packed(struct log *l, uint64_t first, uint64_t last, uint64_t bytes);
+/* The last record that is in a local pack; 0: there is none. */
+uint64_t log_packed_end(const struct log *l);
 /* The part of log_disk_bytes() that is in packs. */
 uint64_t log_pack_bytes(const struct log *l);
 /* The last index up to `index` behind which a segment ends and another one follows; 0: there is

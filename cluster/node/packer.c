@@ -177,6 +177,7 @@ static void look_run(void *arg)
 {
     struct packer *p = arg;
 
+    app_tell_packs(p->c);
     p->may_pack = packer_look(p->c, &p->policy, p->hash_key);
     /* No event tells of a repair's progress, or that an older member is gone. */
     p->polls = is_down(p->c) || (!p->may_pack && p->policy.last > 0);

@@ -80,6 +80,17 @@ void app_tell_base(struct cluster *c)
         c->app.based(c->app.arg, c->config.log.base.index);
 }
 
+void app_tell_packs(struct cluster *c)
+{
+    bool is_finished = cluster_writes(c, PEER_VERSION_DEFAULTS);
+
+#ifdef PLANT_DEDUPE_DROPS_EARLY
+    is_finished = true;
+#endif
+    if (c->app.packed != NULL && c->log != NULL)
+        c->app.packed(c->app.arg, is_finished ? log_packed_end(c->log) : 0);
+}
+
 int app_roll_back(struct cluster *c, uint64_t last)
 {
     uint64_t covered;
@@ -130,6 +141,7 @@ int app_attach(struct cluster *c)
     if (e < 0)
         return e;
     app_tell_base(c);
+    app_tell_packs(c);
     if (c->engine->kept.is)
         return node_take_kept(c, change, changes);
     e = c->app.open(c->app.arg, state_log_id(&c->state), log_last_index(c->log), &covered);

@@ -291,6 +291,7 @@ struct engine {
 /* Opens the app, or goes on with the one that was kept, and starts the engine. */
 int app_attach(struct cluster *c);
 void app_tell_base(struct cluster *c);
+void app_tell_packs(struct cluster *c);
 /* The log is going to be closed, and opened again: the app stays as it is. */
 void app_keep(struct cluster *c);
 /* The app forgets what it stands on: the log is going to be cut below that. */

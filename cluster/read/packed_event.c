@@ -23,9 +23,7 @@ struct packed_events {
     struct sealed_list list;
     uint64_t relist_ns, used_ns;
     struct sealed_pack pack;
-    struct stripe *stripe; /* NULL: none is open */
-    uint32_t stripe_crc;
-    struct stripe_reader *reader;
+    struct sealed_kept kept;
     uint8_t event[STRIPE_EVENT_BYTES];
 };
 
@@ -55,19 +53,11 @@ int packed_events_open(struct packed_events **ret, const char *dir)
     return 0;
 }
 
-static void forget_stripe(struct packed_events *r)
-{
-    stripe_reader_close(r->reader);
-    stripe_close(r->stripe);
-    r->reader = NULL;
-    r->stripe = NULL;
-}
-
 void packed_events_close(struct packed_events *r)
 {
     if (r == NULL)
         return;
-    forget_stripe(r);
+    sealed_kept_fini(&r->kept);
     sealed_pack_close(&r->pack);
     sealed_list_fini(&r->list);
     close(r->dir);
@@ -80,7 +70,7 @@ void packed_events_rest(struct packed_events *r)
         return;
     sealed_pack_close(&r->pack);
     if (clock_monotonic_ns() >= r->used_ns + KEEP_NS)
-        forget_stripe(r);
+        sealed_kept_fini(&r->kept);
 }
 
 /* --- the stripe ------------------------------------------------------------------------------- */
@@ -130,25 +120,6 @@ static int open_pack(struct packed_events *r, uint64_t index, struct sealed_stri
                                                       : sealed_stripe_init(ret, &r->pack, g);
 }
 
-/* A pack that has replaced the last one may divide the records differently, so the CRC counts. */
-static int open_stripe(struct packed_events *r, const struct sealed_stripe *from)
-{
-    const struct pack_stripe *g = from->stripe;
-    int e;
-
-    assert(r->stripe == NULL || r->reader != NULL);
-    if (r->stripe != NULL && pack_stripe_fits(g, r->stripe) && r->stripe_crc == g->stored.crc)
-        return 0;
-    stripe_close(r->stripe);
-    r->stripe = NULL;
-    r->stripe_crc = g->stored.crc;
-    e = r->reader == NULL ? stripe_reader_open(&r->reader) : 0;
-    e = e ?: stripe_open(&r->stripe, &from->source, g->extent);
-    if (e == 0 && !pack_stripe_fits(g, r->stripe))
-        e = -EILSEQ;
-    return e ?: stripe_reader_begin(r->reader, r->stripe);
-}
-
 /* --- the row ---------------------------------------------------------------------------------- */
 
 /* Returns the run's row with this place, or STRIPE_CHUNK_ROWS. */
@@ -173,7 +144,7 @@ static uint32_t find_row(const struct stripe_vector *places, const struct stripe
 /* Restores the event if the chunk has it. Returns its length, 0, or a negative errno. */
 static int restore_from_chunk(struct packed_events *r, const struct finding *f, uint32_t chunk)
 {
-    const struct stripe_chunk *c = &r->stripe->chunk[chunk];
+    const struct stripe_chunk *c = &r->kept.stripe->chunk[chunk];
 
     assert(c->runs > 0);
     if (f->is_guided &&
@@ -184,18 +155,18 @@ static int restore_from_chunk(struct packed_events *r, const struct finding *f, 
         if (f->is_guided && run->symbol != f->symbol)
             continue;
         const int e = run == c->run || f->is_guided
-                          ? stripe_load(r->reader, f->from, chunk, STRIPE_WITH_PLACES)
+                          ? stripe_load(r->kept.reader, f->from, chunk, STRIPE_WITH_PLACES)
                           : 0;
 
         if (e < 0)
             return e;
         const uint32_t row =
-            find_row(&stripe_vectors(r->reader, chunk)[STRIPE_PLACE], run, f->place);
+            find_row(&stripe_vectors(r->kept.reader, chunk)[STRIPE_PLACE], run, f->place);
 
         if (row < STRIPE_CHUNK_ROWS)
-            return stripe_load(r->reader, f->from, chunk, EVENT_ALL_FIELDS)
-                       ?: stripe_restore_event(r->reader, chunk, row, run->symbol, EVENT_ALL_FIELDS,
-                                               r->event);
+            return stripe_load(r->kept.reader, f->from, chunk, EVENT_ALL_FIELDS)
+                       ?: stripe_restore_event(r->kept.reader, chunk, row, run->symbol,
+                                               EVENT_ALL_FIELDS, r->event);
     }
     return 0;
 }
@@ -204,8 +175,8 @@ static int restore_from_stripe(struct packed_events *r, const struct finding *f)
 {
     int bytes = 0;
 
-    assert(f->place < r->stripe->events);
-    for (uint32_t chunk = 0; bytes == 0 && chunk < r->stripe->chunks; chunk++)
+    assert(f->place < r->kept.stripe->events);
+    for (uint32_t chunk = 0; bytes == 0 && chunk < r->kept.stripe->chunks; chunk++)
         bytes = restore_from_chunk(r, f, chunk);
     return bytes;
 }
@@ -235,13 +206,14 @@ static void read_guide(struct finding *f, const struct stripe *s, struct wire li
 static int restore(struct packed_events *r, const struct byte_source *from, uint64_t index,
                    uint32_t slot, struct wire like)
 {
-    assert(index >= r->stripe->first && index - r->stripe->first < r->stripe->records);
-    const struct stripe_record *record = &r->stripe->record[index - r->stripe->first];
+    assert(index >= r->kept.stripe->first &&
+           index - r->kept.stripe->first < r->kept.stripe->records);
+    const struct stripe_record *record = &r->kept.stripe->record[index - r->kept.stripe->first];
     struct finding f = { .from = from, .place = record->first_place + slot };
 
     if (slot >= record->events)
         return -ENOENT;
-    read_guide(&f, r->stripe, like);
+    read_guide(&f, r->kept.stripe, like);
     const int bytes = restore_from_stripe(r, &f);
 
     f.is_guided = false;
@@ -257,9 +229,9 @@ int packed_events_get(struct packed_events *r, uint64_t index, uint32_t slot, st
     r->used_ns = clock_monotonic_ns();
     if ((e = open_pack(r, index, &from)) < 0)
         return e;
-    e = open_stripe(r, &from) ?: restore(r, &from.source, index, slot, like);
+    e = sealed_kept_open(&r->kept, &from) ?: restore(r, &from.source, index, slot, like);
     if (e < 0) {
-        forget_stripe(r);
+        sealed_kept_fini(&r->kept);
         return e;
     }
     assert(e > 0 && (size_t)e <= sizeof r->event);

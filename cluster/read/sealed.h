@@ -119,6 +119,19 @@ void sealed_stripe_announce(const struct sealed_stripe *s, struct pack_span *ran
  * Otherwise it returns the error to pass on, as sealed_pack_take() does, with tiers_error(). */
 int sealed_stripe_failed(struct sealed_stripe *s, int e);
 
+/* The stripe that a reader of single events has used last, with its loaded chunks. It outlasts the
+ * open pack. It begins as zeros. */
+struct sealed_kept {
+    struct stripe *stripe; /* NULL: there is none */
+    uint32_t crc;
+    struct stripe_reader *reader;
+};
+
+/* Opens the stripe, unless k has it already. After any error of this or of a read, the caller calls
+ * sealed_kept_fini(), and may then use k again. */
+int sealed_kept_open(struct sealed_kept *k, const struct sealed_stripe *from);
+void sealed_kept_fini(struct sealed_kept *k);
+
 /* The chain's digest at the segment's last record, from the header of the next segment, or from the
  * directory of its pack. */
 int sealed_digest(int dir, const struct sealed_segment *s, uint8_t ret[SHA256_BYTES]);

@@ -39,3 +39,29 @@ int sealed_stripe_failed(struct sealed_stripe *s, int e)
     s->is_retried = true;
     return 0;
 }
+
+/* A pack that has replaced the last one may divide the records differently, so the CRC counts. */
+int sealed_kept_open(struct sealed_kept *k, const struct sealed_stripe *from)
+{
+    const struct pack_stripe *g = from->stripe;
+    int e;
+
+    assert(k->stripe == NULL || k->reader != NULL);
+    if (k->stripe != NULL && pack_stripe_fits(g, k->stripe) && k->crc == g->stored.crc)
+        return 0;
+    stripe_close(k->stripe);
+    k->stripe = NULL;
+    k->crc = g->stored.crc;
+    e = k->reader == NULL ? stripe_reader_open(&k->reader) : 0;
+    e = e ?: stripe_open(&k->stripe, &from->source, g->extent);
+    if (e == 0 && !pack_stripe_fits(g, k->stripe))
+        e = -EILSEQ;
+    return e ?: stripe_reader_begin(k->reader, k->stripe);
+}
+
+void sealed_kept_fini(struct sealed_kept *k)
+{
+    stripe_reader_close(k->reader);
+    stripe_close(k->stripe);
+    *k = (struct sealed_kept){ 0 };
+}

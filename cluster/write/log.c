@@ -348,6 +348,15 @@ uint64_t log_disk_bytes(const struct log *l)
 
 uint64_t log_pack_bytes(const struct log *l) { return bytes_in(l, SEGMENT_PACKED); }
 
+uint64_t log_packed_end(const struct log *l)
+{
+    size_t n = l->segments.n;
+
+    while (n > 0 && l->segments.at[n - 1].tier != SEGMENT_PACKED)
+        n--;
+    return n == 0 ? 0 : n < l->segments.n ? l->segments.at[n].first - 1 : l->last_index;
+}
+
 void log_packed(struct log *l, uint64_t first, uint64_t last, uint64_t bytes)
 {
     struct segment *from = segment_list_find(&l->segments, first);

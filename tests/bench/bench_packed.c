@@ -20,6 +20,7 @@
 #include "tests/lib/archive_rig.h"
 #include "tests/lib/log_fixture.h"
 #include "tests/lib/median.h"
+#include "tests/lib/pack_rig.h"
 #include "tests/lib/sample.h"
 #include "tests/lib/ticks.h"
 
@@ -155,7 +156,7 @@ static double dedupe_ns(struct rig *r, size_t events, bool is_new)
     struct entry found;
     double ms[9];
 
-    must(archived_open(&a, r->dir, true));
+    must(archived_open(&a, r->dir, PACK_RIG_KEY, true));
     for (unsigned round = 0; round < 9; round++) {
         const double begun = now_ms();
 

@@ -184,6 +184,13 @@ static void app_based(void *arg, uint64_t index)
     n->app.based(n->app.arg, index);
 }
 
+static void app_packed(void *arg, uint64_t index)
+{
+    struct sim_node *n = arg;
+
+    n->app.packed(n->app.arg, index);
+}
+
 static void app_opened(void *arg)
 {
     struct sim_node *n = arg;
@@ -244,7 +251,7 @@ void app_start(struct sim_node *n, struct cluster_app *ret)
         .dedupe_filter_bytes_max = FILTER_BYTES,
         .dedupe_merges_at_once = true,
         .on_settings = on_settings,
-        .log_dir = sim.archives ? n->log_dir : NULL,
+        .log_dir = sim.packs ? n->log_dir : NULL,
         .failed = app_failed,
         .arg = n,
     };
@@ -269,6 +276,7 @@ void app_start(struct sim_node *n, struct cluster_app *ret)
                                  .apply = app_apply,
                                  .open = app_open,
                                  .based = app_based,
+                                 .packed = app_packed,
                                  .opened = app_opened,
                                  .close = app_close,
                                  .failed = app_failed,

@@ -29,8 +29,7 @@
  * tables.c   their writers of the Iceberg table; checks of its rows, which parquet.c reads
  * calls.c    passes a job's request to another node
  * cheap.c    a faster hash in the place of SHA-256
- * fibers.c   runs the nodes' jobs as coroutines
- * beside.c   lets the jobs read and write the disks in memory
+ * fibers.c   runs the nodes' jobs as coroutines; beside.c lets them use the disks in memory
  * backup.c   backups and restores, and nodes that start on restored logs
  * network.c  the links between them
  * rot.c      flips bits and brings back old files on the disks, and searches for damage loss.c
@@ -113,6 +112,7 @@
     X(PACK_MARKED_BAD, "a pack is marked as damaged")                                              \
     X(STRIPE_ALTERED, "a stripe's writer alters a record")                                         \
     X(STRIPES_AFTER_FINISH, "stripes follow the finish of an upgrade")                             \
+    X(DUPLICATE_IN_STRIPE, "a duplicate is found in the stripe of a local pack")                   \
     X(PACK_REPLACED, "an archived pack is uploaded again")                                         \
     X(SIZES_DIFFER, "entries are freed among segments of different sizes")                         \
     X(PROOF, "a proof with one region's signature")                                                \

@@ -7,6 +7,8 @@
  * Checked (docs/design/columns.md):
  *   K2  no pack with an altered record takes the place of its segments
  *   K4  no node writes a stripe before the upgrade is finished. So none can lend or upload one
+ * and (docs/design/dedupe.md):
+ *   D1  no key leaves the runs for a local pack before the upgrade is finished
  */
 #include "tests/sim/copies.h"
 
@@ -15,6 +17,8 @@
 #include "cluster/columns/stripe_writer.h"
 #include "cluster/node/node_call.h"
 #include "cluster/peers/peer.h"
+#include "store/dedupe/fingerprints.h"
+#include "store/dedupe/search.h"
 #include "tests/sim/stripes.h"
 
 #define TINY_EVENTS 20u /* in runs whose packs have frames of both kinds */
@@ -49,6 +53,27 @@ void stripes_step(struct sim_node *n)
     is_finish_asked = true;
     node_do(&(struct node_caller){ .c = c, .remote.member = true }, &finish);
     n->turn_ns = sim.now_ns;
+}
+
+WRAP(fingerprints_reach);
+uint64_t __wrap_fingerprints_reach(const char *dir, uint64_t after, uint64_t to)
+{
+    if (is_unfinished())
+        violation("D1: node %u gives up dedupe runs before the upgrade is finished",
+                  number_of(sim.current));
+    return __real_fingerprints_reach(dir, after, to);
+}
+
+WRAP(stripe_keys_find);
+int __wrap_stripe_keys_find(struct sealed_kept *kept, const struct sealed_pack *p,
+                            const struct pack_stripe *g, const struct dedupe_question *q,
+                            struct neighbours *n, struct entry *ret)
+{
+    const int found = __real_stripe_keys_find(kept, p, g, q, n, ret);
+
+    if (found == 1 && n != NULL)
+        reach(RARE_DUPLICATE_IN_STRIPE);
+    return found;
 }
 
 WRAP(pack_writer_use_stripes);

@@ -158,8 +158,8 @@ static void tell_archived(struct sluice_client *c, const struct receipt *receipt
     if (e.archived != 0)
         client_say(
             c, 1,
-            "some events may repeat those of an archived pack that is frozen or lost: `sluice "
-            "archive fetch %ju` thaws it, or says that it is missing",
+            "some events may repeat those of a pack that is frozen, lost or damaged: `sluice "
+            "archive fetch %ju` thaws an archived one, or says that it is missing",
             (uintmax_t)e.archived);
 }
 

@@ -143,7 +143,7 @@ static int begin(void **state)
     assert_int_equal(tiers_set_first(d, 1), 0);
     assert_int_equal(tiers_cut_stubs(d, KEPT + 1, free_to(0)), 0);
     d->ops->fini(d);
-    assert_int_equal(archived_open(&archived, node.dir, true), 0);
+    assert_int_equal(archived_open(&archived, node.dir, PACK_RIG_KEY, true), 0);
     assert_int_equal(parts_open(&parts, node.dir, true), 0);
     return log_reader_open(&reader, node.dir);
 }

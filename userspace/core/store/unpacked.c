@@ -16,7 +16,7 @@
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct unpacked *chain[CHAINS];
 static struct unpacked unused = { .older = &unused, .newer = &unused };
-static uint64_t limit = UNPACKED_BYTES_DEFAULT;
+static _Atomic uint64_t limit = UNPACKED_BYTES_DEFAULT;
 static _Atomic uint64_t used;
 static uint64_t freed; /* since the last malloc_trim() */
 
@@ -86,7 +86,16 @@ void unpacked_set_limit(uint64_t bytes_max)
     shrink_and_unlock();
 }
 
+uint64_t unpacked_limit(void) { return limit; }
 uint64_t unpacked_bytes(void) { return used; }
+
+void unpacked_charge(int64_t bytes)
+{
+    pthread_mutex_lock(&lock);
+    assert(bytes >= 0 || used >= (uint64_t)-bytes);
+    used += (uint64_t)bytes;
+    shrink_and_unlock();
+}
 
 struct unpacked *unpacked_get(struct unpacked_key key)
 {

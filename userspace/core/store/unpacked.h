@@ -23,6 +23,7 @@ enum unpacked_kind {
     UNPACKED_STRIPE, /* its directory */
     UNPACKED_FILTER,
     UNPACKED_FRAME_KEYS,
+    UNPACKED_PLAIN_KEYS,
     UNPACKED_SPANS,
     UNPACKED_VISIBLE_COUNTS, /* these two: query/engine/visible.h */
     UNPACKED_VISIBLE_BARS,
@@ -47,7 +48,10 @@ struct unpacked {
 };
 
 void unpacked_set_limit(uint64_t bytes_max);
+uint64_t unpacked_limit(void);
 uint64_t unpacked_bytes(void);
+/* Counts memory of the caller like an item in use. A negative number gives it back. */
+void unpacked_charge(int64_t bytes);
 
 struct unpacked_key unpacked_key(uint64_t first, const uint8_t digest[SHA256_BYTES],
                                  enum unpacked_kind kind, uint32_t number);

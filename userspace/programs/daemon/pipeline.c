@@ -194,6 +194,13 @@ static void on_looked_up(void *arg)
     cluster_wake(p->cluster);
 }
 
+static void on_damaged(void *arg, uint64_t index)
+{
+    struct pipeline *p = arg;
+
+    cluster_want_scrub(p->cluster, index);
+}
+
 /* The start already sets the time at which the last segment is sealed. */
 static uint32_t segment_age_s_max(const struct config *c)
 {
@@ -255,21 +262,27 @@ static void open_log_cache(const struct config *f)
     recent_set_for_process(cache);
 }
 
-static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
+static struct store_config store_config_of(struct pipeline *p)
 {
-    const struct config *f = p->config;
-    struct store_config store = {
+    return (struct store_config){
         .dir = p->dedupe_dir,
         .log_dir = p->log_dir,
-        .dedupe_memory_bytes_max = f->dedupe.memory_bytes_max,
+        .dedupe_memory_bytes_max = p->config->dedupe.memory_bytes_max,
         .feed_producers = &p->feed_producers,
-        .expects_copies = f->ingest.feeds.n > 0,
+        .expects_copies = p->config->ingest.feeds.n > 0,
         .on_settings = on_settings,
         .on_rules = pipeline_on_rules,
         .looked_up = on_looked_up,
+        .damaged = on_damaged,
         .failed = pipeline_fail,
         .arg = p,
     };
+}
+
+static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
+{
+    const struct config *f = p->config;
+    const struct store_config store = store_config_of(p);
     struct cluster_config cluster = {
         .dir = f->data.dir,
         .node = (uint16_t)f->node.id,

@@ -1,7 +1,10 @@
 /*
- * archived.c - keeps the times of the stubs in a binary tree, so that a search for one time takes
- * as long in a year as in a day, and searches the filters and frames of their segments. Each stub
+ * archived.c - keeps the times of the stubs and local segments in a binary tree, so that a search
+ * for one time takes as long in a year as in a day, and searches their filters and keys. Each stub
  * has such a tree of its segments, which is kept only in the cache.
+ *
+ * The list may be out of date. What it says about the records stays true, but a file may be gone or
+ * be of another kind. Reading it then gives -ENOENT, and the search begins again with a new list.
  */
 #include "store/dedupe/archived.h"
 
@@ -15,16 +18,13 @@
 #include "cluster/log/block.h"
 #include "store/unpacked.h"
 #include "store/dedupe/fingerprints.h"
+#include "store/dedupe/search.h"
 
 #define RELIST_NS (200 * NS_PER_MS) /* while a segment's times are not known */
 
-struct times {
-    uint64_t min_ns, max_ns;
-};
-
 struct span {
     struct sealed_segment segment;
-    struct times times; /* max_ns is UINT64_MAX until its pack could be opened */
+    struct times times; /* max_ns is UINT64_MAX until it could be read */
     uint64_t events;
     uint8_t digest[SHA256_BYTES];
 };
@@ -38,6 +38,7 @@ struct spans {
 struct archived {
     int dir;
     bool waits;
+    uint8_t hash_key[HASH_KEY_BYTES];
     struct spans *spans; /* NULL until they are listed */
     uint64_t listed_to, listed_ns;
     uint64_t listed_from;
@@ -46,6 +47,9 @@ struct archived {
     uint64_t open_next;      /* from this record on, it may differ from the log */
     uint64_t found_at;       /* an event that is sent again is often followed by its neighbour */
     uint64_t unreadable;     /* the last record that this search had to leave out; 0: none */
+    struct neighbours neighbours;
+    struct sealed_kept stripe;
+    struct unpacked *plain_keys;
 };
 
 static _Thread_local const struct tiers_hole *suspect;
@@ -58,7 +62,8 @@ const struct tiers_hole *archived_take_hole(void)
     return hole;
 }
 
-int archived_open(struct archived **ret, const char *dir, bool waits)
+int archived_open(struct archived **ret, const char *dir, const uint8_t hash_key[HASH_KEY_BYTES],
+                  bool waits)
 {
     struct archived *a = calloc(1, sizeof *a);
 
@@ -72,14 +77,26 @@ int archived_open(struct archived **ret, const char *dir, bool waits)
         return e;
     }
     a->waits = waits;
+    memcpy(a->hash_key, hash_key, sizeof a->hash_key);
     *ret = a;
     return 0;
+}
+
+void archived_rest(struct archived *a)
+{
+    if (a == NULL)
+        return;
+    neighbours_clear(&a->neighbours);
+    sealed_kept_fini(&a->stripe);
+    unpacked_put(a->plain_keys);
+    a->plain_keys = NULL;
 }
 
 void archived_close(struct archived *a)
 {
     if (a == NULL)
         return;
+    archived_rest(a);
     sealed_pack_close(&a->open);
     close(a->dir);
     free(a->spans);
@@ -136,27 +153,60 @@ static void take_range(struct span *s, const struct pack_range *range)
     memcpy(s->digest, range->after, SHA256_BYTES);
 }
 
-/* Archived segments never change, so the times that are known stay. */
+/* Entry i of the list, or its tail. A local segment ends with the last record that was asked for,
+ * because a truncation may replace the later ones. */
+static struct sealed_segment listed_segment(const struct archived *a,
+                                            const struct sealed_list *list, size_t i)
+{
+    struct sealed_segment s = i < list->n ? list->at[i] : list->tail;
+
+    if (i == list->n || (s.tier <= SEALED_PACKED && s.next - 1 > a->listed_to)) {
+        s.next = a->listed_to + 1;
+        s.next_epoch = 0;
+    }
+    return s;
+}
+
+static bool is_same(const struct sealed_segment *a, const struct sealed_segment *b)
+{
+    return a->first == b->first && a->next == b->next && a->epoch == b->epoch &&
+           (a->tier == SEALED_PLAIN) == (b->tier == SEALED_PLAIN);
+}
+
+static void read_span(struct span *span, int dir)
+{
+    const struct sealed_segment *s = &span->segment;
+    struct pack_range range;
+
+    if (s->tier == SEALED_PLAIN ? plain_keys_read(dir, s, &range) == 0
+                                : sealed_range(dir, s, &range) == 0 && range.last + 1 >= s->next)
+        take_range(span, &range);
+}
+
+/* Committed records never change, so the times that are known stay. */
 static void read_spans(struct spans *to, const struct archived *a, const struct sealed_list *list)
 {
     const struct span *old = a->spans != NULL ? a->spans->at : NULL;
     size_t left = a->spans != NULL ? a->spans->n : 0;
 
-    for (; to->n < list->n && list->at[to->n].first <= a->listed_to; to->n++) {
-        const struct sealed_segment *s = &list->at[to->n];
+    for (; to->n <= list->n; to->n++) {
+        const struct sealed_segment s = listed_segment(a, list, to->n);
         struct span *span = &to->at[to->n];
-        struct pack_range range;
 
-        for (; left > 0 && old->segment.first < s->first; left--)
+        if (s.first > a->listed_to)
+            break;
+#ifdef PLANT_DEDUPE_TAIL_UNSEARCHED
+        if (to->n == list->n)
+            break;
+#endif
+        for (; left > 0 && old->segment.first < s.first; left--)
             old++;
         *span = (struct span){ .times = { 0, UINT64_MAX } };
-        if (left > 0 && old->segment.first == s->first && old->segment.next == s->next &&
-            old->segment.epoch == s->epoch)
+        if (left > 0 && is_same(&old->segment, &s))
             *span = *old;
-        span->segment = *s;
-        if (span->times.max_ns == UINT64_MAX && sealed_range(a->dir, s, &range) == 0 &&
-            range.last + 1 >= s->next)
-            take_range(span, &range);
+        span->segment = s;
+        if (span->times.max_ns == UINT64_MAX)
+            read_span(span, a->dir);
     }
     spans_end(to);
 }
@@ -169,7 +219,7 @@ static int list_segments(struct archived *a, uint64_t last)
 
     if (e < 0)
         return e;
-    spans = spans_new(list.n);
+    spans = spans_new(list.n + 1);
     if (spans == NULL || list.tail.first == 0) {
         e = list.tail.first == 0 ? -EAGAIN : -ENOMEM;
         free(spans);
@@ -223,27 +273,15 @@ static int open_stub(struct unpacked **ret, int dir, const struct span *stub)
 
 /* --- frames ----------------------------------------------------------------------------------- */
 
-static bool may_be_in(const struct dedupe_question *q, uint64_t first, uint64_t last,
-                      struct times t)
-{
-    return first <= q->last && last >= q->first && t.min_ns <= t.max_ns && q->max_ns >= t.min_ns &&
-           q->min_ns <= t.max_ns;
-}
-
 static size_t slots_of(const struct pack_frame *f) { return f->range.events * 5 / 4 + 1; }
 
 static void enter_block(struct entry *table, size_t slots, const uint8_t *hash_key, uint64_t index,
                         const struct block_view *v)
 {
     for (uint16_t slot = 0; slot < v->header->events; slot++) {
-        const struct block_desc *d = &v->desc[slot];
-        size_t at = entry_scale(d->key.lo, slots);
+        const struct entry e = entry_of_block(hash_key, index, v, slot);
 
-        while (table[at].place != 0)
-            at = (at + 1) % slots;
-        table[at] = (struct entry){ d->key, entry_place(index, slot),
-                                    hash_content(hash_key, v->payload + d->offset, d->bytes),
-                                    d->timestamp_ns };
+        entries_add(table, slots, &e);
     }
 }
 
@@ -277,30 +315,33 @@ static int open_frame(const struct sealed_pack *p, const struct pack_frame *f,
     return *ret != NULL ? 0 : -ENOMEM;
 }
 
-static int find_in_frame(const struct sealed_pack *p, const struct pack_frame *f,
+/* A `get` asks for one event, so it needs none. */
+static struct neighbours *neighbours_of(struct archived *a)
+{
+    return a->waits ? NULL : &a->neighbours;
+}
+
+static int find_in_frame(struct archived *a, const struct pack_frame *f,
                          const struct dedupe_question *q, struct entry *ret)
 {
-    const struct entry *table;
+    const struct entry *table, *found;
     struct unpacked *c;
     size_t slots;
-    int e = open_frame(p, f, &c);
+    int e = open_frame(&a->open, f, &c);
 
     if (e < 0)
         return e;
     table = c->data;
     slots = c->bytes / sizeof *table;
-    for (size_t at = entry_scale(q->key.lo, slots); e == 0 && table[at].place != 0;
-         at = (at + 1) % slots) {
-        const struct entry *x = &table[at];
-
-        e = key_equal(&x->key, &q->key) &&
-            may_be_in(q, entry_index(x), entry_index(x),
-                      (struct times){ x->timestamp_ns, x->timestamp_ns });
-        if (e == 1)
-            *ret = *x;
-    }
+    found = entries_find(table, slots, q);
+    if (found != NULL)
+        *ret = *found;
+    /* A local pack does not stay open, so the next question should not need it. */
+    for (size_t i = 0; found != NULL && !sealed_pack_is_cold(&a->open) && i < slots; i++)
+        if (table[i].place != 0)
+            neighbours_add(neighbours_of(a), q, &table[i]);
     unpacked_put(c);
-    return e;
+    return found != NULL;
 }
 
 /* The search goes on, since another pack may have the event. Only if `last` is forgotten, is the
@@ -311,18 +352,77 @@ static int leave_out(struct archived *a, const struct dedupe_question *q, uint64
     return 0;
 }
 
+static bool is_damage(int e)
+{
+    return e == -EILSEQ || e == -EIO || (e == -EREMOTEIO && tiers_error_is_of_pack());
+}
+
+/* Searches the open segment, from the frame of the last hit on. A stripe in the bucket is read by
+ * frames, too, since its columns would take several downloads, one after the other. */
+static int find_in_pack(struct archived *a, const struct dedupe_question *q, struct entry *ret)
+{
+    const struct sealed_pack *p = &a->open;
+    const struct pack_frame *frame = p->pack->frame + p->segment->frame;
+    const struct pack_stripe *searched = NULL;
+    uint32_t start = 0;
+    int e = 0;
+
+    if (a->found_at >= p->segment->range.first && a->found_at <= p->segment->range.last)
+        start = (uint32_t)(pack_frame_of(p->pack, a->found_at) - frame);
+    for (uint32_t i = 0; e == 0 && i < p->segment->frames; i++) {
+        const struct pack_frame *f = &frame[(start + i) % p->segment->frames];
+        const struct pack_stripe *g;
+
+        if (!question_overlaps(q, f->range.first, f->range.last,
+                               (struct times){ f->range.event_ns_min, f->range.event_ns_max }))
+            continue;
+        g = sealed_pack_is_cold(p) ? NULL : pack_stripe_of(p->pack, f->range.first);
+        if (g != NULL && g == searched)
+            continue;
+        e = g != NULL ? stripe_keys_find(&a->stripe, p, g, q, neighbours_of(a), ret) : -ENODATA;
+        searched = e != -ENODATA ? g : NULL;
+        if (e == -ENODATA)
+            e = find_in_frame(a, f, q, ret);
+        if (!a->waits && is_damage(e))
+            e = leave_out(a, q, searched != NULL ? searched->range.last : f->range.last);
+    }
+    return e;
+}
+
+static int open_pack(struct archived *a, const struct sealed_segment *s)
+{
+    const struct sealed_pack *p = &a->open;
+    int e = 0;
+
+    if (p->disk == NULL || p->segment->range.first != s->first || a->open_next < s->next) {
+        sealed_pack_close(&a->open);
+        a->open_next = s->next;
+        e = sealed_pack_open(a->dir, s, a->waits, &a->open);
+    }
+    if (e == -ENODATA || (e == 0 && (p->segment->range.last + 1 < s->next ||
+                                     (s->tier == SEALED_PACKED && sealed_pack_is_cold(p))))) {
+        sealed_pack_close(&a->open);
+        return -ENOENT;
+    }
+    return e;
+}
+
 /* The segment may go on after its span, with records that a failover has cut from the log. */
 static int find_in_segment(struct archived *a, const struct span *s,
                            const struct dedupe_question *asked, struct entry *ret)
 {
     struct dedupe_question within = *asked;
     const struct dedupe_question *q = &within;
-    const struct sealed_pack *p = &a->open;
-    const struct pack_frame *frame;
-    uint32_t start = 0;
-    int e = 0;
+    int e;
 
     within.last = MIN(asked->last, s->segment.next - 1);
+#ifdef PLANT_DEDUPE_PLAIN_UNSEARCHED
+    if (s->segment.tier == SEALED_PLAIN)
+        return 0;
+#endif
+    if (s->segment.tier == SEALED_PLAIN)
+        return plain_keys_find(&a->plain_keys, a->dir, &s->segment, s->digest, a->hash_key, q,
+                               neighbours_of(a), ret);
     if (s->segment.tier == SEALED_COLD && tiers_hole_at(s->segment.first) != NULL) {
         if (a->waits && (s->events == 0 ||
                          fingerprints_may_have(a->dir, &s->segment, s->events, s->digest, q->key)))
@@ -333,34 +433,13 @@ static int find_in_segment(struct archived *a, const struct span *s,
         return leave_out(a, q, q->last);
     if (s->events > 0 && !fingerprints_may_have(a->dir, &s->segment, s->events, s->digest, q->key))
         return 0;
-    if (p->disk == NULL || p->segment->range.first != s->segment.first ||
-        a->open_next < s->segment.next) {
-        sealed_pack_close(&a->open);
-        a->open_next = s->segment.next;
-        e = sealed_pack_open(a->dir, &s->segment, a->waits, &a->open);
-    }
-    if (e < 0)
+    if ((e = open_pack(a, &s->segment)) < 0)
         return e;
-    if (p->segment->range.last + 1 < s->segment.next) {
-        sealed_pack_close(&a->open);
-        return -ENOENT;
-    }
-    frame = p->pack->frame + p->segment->frame;
-    if (a->found_at >= p->segment->range.first && a->found_at <= p->segment->range.last)
-        start = (uint32_t)(pack_frame_of(p->pack, a->found_at) - frame);
-    for (uint32_t i = 0; e == 0 && i < p->segment->frames; i++) {
-        const struct pack_frame *f = &frame[(start + i) % p->segment->frames];
-
-        if (may_be_in(q, f->range.first, f->range.last,
-                      (struct times){ f->range.event_ns_min, f->range.event_ns_max }))
-            e = find_in_frame(p, f, q, ret);
-        if (e == -EREMOTEIO && !a->waits && tiers_error_is_of_pack())
-            e = leave_out(a, q, f->range.last);
-    }
+    e = find_in_pack(a, q, ret);
     if (e == 1)
         a->found_at = entry_index(ret);
-    /* Another stub may have replaced this one, and a local pack is about to be removed. */
-    if ((e < 0 && e != -EINPROGRESS) || a->unreadable != 0 || !sealed_pack_is_cold(p))
+    /* Another stub may have replaced this one, and a removed pack keeps its space while open. */
+    if ((e < 0 && e != -EINPROGRESS) || a->unreadable != 0 || !sealed_pack_is_cold(&a->open))
         sealed_pack_close(&a->open);
     return e;
 }
@@ -372,8 +451,9 @@ static int find_in_tree(struct archived *a, const struct spans *s, size_t node, 
     struct unpacked *stub;
     int e;
 
-    if (from == to || !may_be_in(q, s->at[from].segment.first, s->at[to - 1].segment.next - 1,
-                                 to - from == 1 ? s->at[from].times : s->tree[node]))
+    if (from == to ||
+        !question_overlaps(q, s->at[from].segment.first, s->at[to - 1].segment.next - 1,
+                           to - from == 1 ? s->at[from].times : s->tree[node]))
         return 0;
     if (to - from > 1) {
         e = find_in_tree(a, s, 2 * node + 1, (from + to) / 2, to, q, ret);
@@ -408,9 +488,15 @@ int archived_find(struct archived *a, const struct dedupe_question *q, struct en
 {
     const bool lists = q->last > a->listed_to || (archived_latest_ns(a) == UINT64_MAX &&
                                                   clock_monotonic_ns() >= a->listed_ns + RELIST_NS);
-    int e = find(a, lists, q, ret);
+    const struct entry *known = neighbours_find(&a->neighbours, q);
+    int e;
 
-    if (e == -ENOENT) /* a stub was removed, or replaced by one with other segments */
+    if (known != NULL && tiers_hole_at(entry_index(known)) == NULL) {
+        *ret = *known;
+        return 1;
+    }
+    e = find(a, lists, q, ret);
+    if (e == -ENOENT) /* a file was removed, or replaced by one of another kind or division */
         e = find(a, true, q, ret);
     a->is_short = q->begins != 0 && q->begins < a->listed_from;
     return e == -ENOENT || (e == 0 && a->is_short) ? -EAGAIN : e;

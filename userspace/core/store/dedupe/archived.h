@@ -1,12 +1,16 @@
 /*
- * archived.h - finds an event by its key in segments that have left the node, whose keys are in no
- * run any more.
+ * archived.h - finds an event by its key in the records before the oldest run. Those are archived
+ * or packed, unless a repair or a truncation has made a plain segment of them again.
  *
  * It asks the filters (fingerprints.h) of the segments that have events of that time. After a hit,
- * it reads those of the segment's frames that have such events, so the answer is exact.
+ * it reads the keys of the segment's events of that time, so the answer is exact. They come from
+ * the columns of a local stripe (search.h), and otherwise from frames.
+ *
+ * A question reaches only committed records. Their files may change at any time, but the owner
+ * opens a new search if a failover cuts such records.
  *
  * Thread:  one owner, which may wait for the disk.
- * Memory:  170 bytes for each stub, and store/unpacked.h.
+ * Memory:  170 bytes for each stub and each local segment, search.h, and store/unpacked.h.
  * Errors:  none is final, and none means that the event is absent. -EREMOTEIO and -ENOKEY have
  *          their sentence in tiers_error().
  */
@@ -20,7 +24,10 @@ struct tiers_hole;
 
 /* dir: the log's. waits: a search waits for the bucket. Otherwise it begins the download, and
  * returns -EINPROGRESS. */
-int archived_open(struct archived **ret, const char *dir, bool waits);
+int archived_open(struct archived **ret, const char *dir, const uint8_t hash_key[HASH_KEY_BYTES],
+                  bool waits);
+/* Frees what only speeds up the next questions. Safe on NULL. */
+void archived_rest(struct archived *a);
 void archived_close(struct archived *a); /* safe on NULL */
 
 /* Returns 1 and the event, 0, or a negative errno. Without `waits`, as

@@ -495,6 +495,8 @@ void dedupe_archive(struct dedupe *d, uint64_t index)
         atomic_store(&d->archived, index);
 }
 
+void dedupe_packed(struct dedupe *d, uint64_t index) { atomic_store(&d->packed, index); }
+
 int dedupe_find_recent(struct dedupe *d, struct key128 key, struct dedupe_place *ret,
                        uint64_t *ret_timestamp_ns)
 {

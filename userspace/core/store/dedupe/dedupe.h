@@ -23,9 +23,10 @@
  * the log, whatever their tables and runs look like then. So every hit is compared with the first
  * index at once, and files are only cleaned up later.
  *
- * The keys of archived segments leave the runs, too, but their events still count. C has them found
- * by dedupe_config.find_archived. If a pack is frozen or lost, only the events that may be in it
- * stay undecided. After any other failure, the call that asked is refused.
+ * The keys of archived and packed segments leave the runs, too, but their events still count. C has
+ * all entries before the oldest run searched by dedupe_config.find_archived, wherever they are now.
+ * If a pack is frozen, lost or damaged, only the events that may be in it stay undecided. After any
+ * other failure, the call that asked is refused.
  *
  * memory_bytes_max is hard: the table, the questions and the buffers are allocated when it is
  * opened, and the filters of the newest runs take what is left. The runs are derived from the log:
@@ -41,12 +42,11 @@
  *   I3 a node admits only after it has entered every entry that was in its log when it began to
  *      lead. So all entered events above `committed` are its own, and it withdraws only the last of
  *      them.
- *   I4 the runs are those of the log's indexes up to `covered`, from 1, a forgotten or an archived
- *      one on,
- *      without a gap, and have no event that the log does not have, because only committed events
- *      are written. Otherwise a crash could leave an event in a run that never reached the log.
- *      When it is sent again, it would be answered as a duplicate, and be lost. So withdrawn events
- *      are only in the table.
+ *   I4 the runs are those of the log's indexes up to `covered`, without a gap. They begin at 1, or
+ *      after entries that were forgotten, archived or packed. They have no event that the log does
+ *      not have, because only committed events are written. Otherwise a crash could leave an event
+ *      in a run that never reached the log. When it is sent again, it would be answered as a
+ *      duplicate, and be lost. So withdrawn events are only in the table.
  *
  * If a page fails its checksum while the node runs, the run file is removed, and the error is
  * final: the node stops, and the next dedupe_open() says from where to enter the log again.
@@ -97,13 +97,17 @@ struct dedupe_config {
     /* Called by B; may be NULL: two events of one source and id, with different timestamps, are
      * both in the log. */
     void (*repeated)(void *arg, struct dedupe_place first, struct dedupe_place again);
-    /* Called by C; may be NULL: there is no archive. Returns 1 and the event, 0, -EINPROGRESS if it
-     * has to be asked again shortly, -ENOMEDIUM and the place of a record in a pack that may have
-     * the event but cannot be read, or another negative errno. */
+    /* Called by C; may be NULL: all keys stay in runs. Returns 1 and the event, 0, -EINPROGRESS if
+     * it has to be asked again shortly, -ENOMEDIUM and the place of a record in a pack that may
+     * have the event but cannot be read, or another negative errno. */
     int (*find_archived)(void *arg, const struct dedupe_question *q, struct entry *ret);
-    /* The entries up to this index cannot be entered any more. None of their events is later than
-     * archived_ns. */
-    uint64_t archived_index, archived_ns;
+    /* Called by B; may be NULL. Returns the index up to which the entries above `after` are all in
+     * packs with filters. It is at least `after`, and otherwise at most `to`. */
+    uint64_t (*filtered_to)(void *arg, uint64_t after, uint64_t to);
+    uint64_t archived_index; /* the entries up to here cannot be entered any more */
+    /* No event is later than latest_ns in the archived entries, and in those up to latest_index.
+     * UINT64_MAX: that is not known. */
+    uint64_t latest_ns, latest_index;
     uint64_t lost_index; /* of dedupe_lose(), as far as it is known like log_first_index */
     void *arg;
     /* 0: as many as the memory allows, and RUN_KEYS_MAX. Smaller values make more and smaller
@@ -200,6 +204,10 @@ void dedupe_forget(struct dedupe *d, uint64_t first_index);
 /* The entries up to this index are archived or forgotten, so their keys may leave the runs. */
 void dedupe_archive(struct dedupe *d, uint64_t index);
 
+/* Local packs reach up to this index. As far as they have filters, their keys may leave the runs,
+ * except the newest ones. No answer depends on this number. */
+void dedupe_packed(struct dedupe *d, uint64_t index);
+
 /* Some events up to this index are lost, so only find_archived is believed about all of them. None
  * is later than latest_ns. All nodes call it at the same entry, like dedupe_forget(). It does
  * nothing unless the index is archived here. */
@@ -234,7 +242,7 @@ enum { DEDUPE_ANSWERED = 2, DEDUPE_WAITS = 3 };
 #define DEDUPE_WAIT_MS    2u    /* until the archive is asked again */
 #define DEDUPE_ARCHIVE_MS 1000u /* until a call that waits for it is refused */
 int dedupe_look_up(struct dedupe *d);
-/* Tells a better dedupe_config.archived_ns. */
+/* Tells a better dedupe_config.latest_ns, for the entries before the oldest run. */
 void dedupe_archive_ends(struct dedupe *d, uint64_t ns);
 
 /* --- any thread --- */
@@ -251,7 +259,7 @@ uint64_t dedupe_late_before_ns(struct dedupe *d);
 int dedupe_find(struct dedupe *d, struct key128 key, struct dedupe_place *ret,
                 uint64_t *ret_timestamp_ns);
 
-/* The question for the entries that dedupe_find() has not searched, because they are archived. To
+/* The question for the entries that dedupe_find() has not searched, because they are in no run. To
  * be called after it. There are none if first is above last. */
 struct dedupe_question dedupe_archive_question(struct dedupe *d, struct key128 key);
 

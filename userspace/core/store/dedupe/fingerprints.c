@@ -4,7 +4,10 @@
 #include "store/dedupe/fingerprints.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
+#include <sys/param.h>
+#include <unistd.h>
 
 #include "base/alloc.h"
 #include "cluster/log/block.h"
@@ -123,6 +126,36 @@ int fingerprints_write(struct pack_writer *w, int dir, const struct sealed_segme
 }
 
 /* --- asking ----------------------------------------------------------------------------------- */
+
+static bool has_filter(int dir, const struct sealed_segment *s)
+{
+    char name[PACK_NAME_BYTES];
+    struct sealed_pack p;
+    bool has;
+
+    if (s->tier != SEALED_PACKED || sealed_pack_open(dir, s, false, &p) < 0)
+        return false;
+    has =
+        p.segment->range.events == 0 || pack_section_of(p.pack, s->first, name_of(name, 0)) != NULL;
+    sealed_pack_close(&p);
+    return has;
+}
+
+uint64_t fingerprints_reach(const char *path, uint64_t after, uint64_t to)
+{
+    const int dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    struct sealed_list list = { 0 };
+
+    if (dir < 0)
+        return after;
+    (void)sealed_list_read_local(&list, dir);
+    for (size_t i = 0; i < list.n && after < to && list.at[i].first <= after + 1; i++)
+        if (list.at[i].next > after + 1 && has_filter(dir, &list.at[i]))
+            after = MIN(list.at[i].next - 1, to);
+    sealed_list_fini(&list);
+    close(dir);
+    return after;
+}
 
 /* Does it have a 1 for each of its keys, so that no search leaves it? */
 static bool is_good(struct shape s, const uint64_t *data, size_t bytes)

@@ -21,6 +21,9 @@
 /* Reads the segment, and adds its filter. */
 int fingerprints_write(struct pack_writer *w, int dir, const struct sealed_segment *s);
 
+/* As dedupe_config.filtered_to. dir: the log's. A segment that cannot be opened has no filter. */
+uint64_t fingerprints_reach(const char *dir, uint64_t after, uint64_t to);
+
 /* Returns false only if the segment has no event with this key, so also true if the filter is
  * missing or cannot be read. events and digest are those of the segment's pack_range. */
 bool fingerprints_may_have(int dir, const struct sealed_segment *s, uint64_t events,

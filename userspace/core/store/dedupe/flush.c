@@ -17,10 +17,14 @@ static int flush_start(struct dedupe *d)
     uint64_t covered = atomic_load_explicit(&d->covered, memory_order_relaxed);
     /* Read this after `committed`, so that all committed events are counted. */
     uint64_t keys = atomic_load_explicit(&d->unwritten, memory_order_relaxed);
+    int removed;
 
     if (wanted <= covered || wanted <= d->tried || committed < wanted || keys == 0 ||
         d->runs->count == MANIFEST_RUNS_MAX)
         return 0;
+    /* A start merges nothing while it enters the log, and the disk may not hold all its runs. */
+    if ((removed = forget_do_work(d)) != 0)
+        return removed;
     f->above = covered;
     f->to = committed;
     f->bucket = f->replaced = 0;

@@ -5,7 +5,7 @@
  *   dedupe.c   A: admits, enters, withdraws
  *   flush.c    B: writes what is committed
  *   merge.c    B: merges runs
- *   forget.c   B: removes runs that have only forgotten or archived events
+ *   forget.c   B: removes runs that have only forgotten, archived or packed events
  *   join.c     B: compares runs that are too large for that
  *   look_up.c  C: answers A; and the questions, which A hands over in two rings
  *   runs.c     the set of runs: B publishes it, and others keep theirs while they read
@@ -124,8 +124,9 @@ struct dedupe {
     bool merges_at_once;
     void (*repeated)(void *arg, struct dedupe_place first, struct dedupe_place again);
     int (*find_archived)(void *arg, const struct dedupe_question *q, struct entry *ret);
+    uint64_t (*filtered_to)(void *arg, uint64_t after, uint64_t to);
     void *arg;
-    uint64_t unseen;    /* the entries up to here were archived then, and never were in the table */
+    uint64_t unseen;    /* the entries up to here were in no run then, and never in the table */
     struct table table; /* A's; see table_read() */
 
     /* A's. */
@@ -148,7 +149,7 @@ struct dedupe {
      * entries between the two. No event of those is later than lost_ns, which is A's. */
     _Atomic uint64_t kept;
     uint64_t lost_ns;
-    _Atomic uint64_t archived;
+    _Atomic uint64_t archived, packed;
     struct ring asked;
 
     /* Written by all threads. */
@@ -164,6 +165,10 @@ struct dedupe {
     _Atomic uint64_t written_bytes, written_first_bytes, repeated_n;
     uint64_t seq_next;
     uint64_t tried; /* a flush up to here found nothing to write */
+    struct {
+        uint64_t after, to; /* of the last question to filtered_to() */
+        uint64_t end;       /* its answer */
+    } packs;
     struct flush_job flush;
     struct merge_job merge[MERGE_JOBS];
     struct join_job join;
@@ -195,13 +200,13 @@ static inline uint64_t runs_before(const struct run_set *s)
     return s->count > 0 ? s->run[0]->info.from : s->covered;
 }
 
-/* The archive answers for the entries up to this index. first: read after s was taken. */
+/* find_archived() answers for the entries up to this index. first: read after s was taken. */
 static inline uint64_t archive_end(const struct run_set *s, uint64_t first)
 {
     return runs_before(s) >= first ? runs_before(s) : first - 1;
 }
 
-/* A's. Events up to this time may be in files or the archive, and never were in the table. */
+/* A's. Events up to this time may be in runs or packs, and never were in the table. */
 uint64_t dedupe_floor_ns(struct dedupe *d);
 
 /* Remembers a final error; the first one stays. Returns it. */
@@ -258,6 +263,8 @@ int join_do_work(struct dedupe *d);
 uint32_t join_runs(const struct dedupe *d);
 /* The first n runs were removed. */
 void join_forget(struct dedupe *d, uint32_t n);
+/* The keys up to this index may leave the runs, because their entries are archived or packed. */
+uint64_t forget_to(const struct dedupe *d);
 int forget_do_work(struct dedupe *d);
 
 /* B's part of dedupe_close(). */

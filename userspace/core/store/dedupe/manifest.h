@@ -28,7 +28,7 @@ struct manifest {
     struct manifest_run run[MANIFEST_RUNS_MAX]; /* oldest first: run[i].from == run[i-1].to */
     /* Some runs may lack events below first_index (0: none does), because the log said at index
      * first_told or before that they are forgotten. run[0].from is 0, below first_index,
-     * or archived. */
+     * archived, or was packed. */
     uint64_t first_index, first_told;
 };
 

@@ -14,8 +14,8 @@
  * MANIFEST_RUNS_MAX, of any level.
  *
  * A merge leaves out forgotten events. Runs that have no others are removed by forget.c.
- * The oldest run is written anew without its archived events when those are a quarter of its range,
- * and an eighth of the range of all runs.
+ * The oldest run is written anew without its archived or packed events when those are a quarter of
+ * its range, and an eighth of the range of all runs.
  */
 #include <assert.h>
 #include <errno.h>
@@ -101,7 +101,7 @@ static uint32_t merge_pair(const struct run_set *s, uint32_t from, uint32_t *ret
  * because there is no run without an entry. */
 static uint64_t archived_before(const struct dedupe *d, const struct run *oldest, uint64_t last)
 {
-    uint64_t to = atomic_load(&d->archived);
+    uint64_t to = forget_to(d);
 
     to = to < last ? to : last - 1;
     return to >= atomic_load(&d->first) && to > oldest->info.from ? to : oldest->info.from;

@@ -186,13 +186,13 @@ static uint32_t open_beginning(struct dedupe *d, const struct dedupe_config *c, 
     }
     d->table.first = first > 1 ? first : 1;
     d->kept = d->find_archived != NULL ? MAX(c->log_first_index, 1) : d->table.first;
-    d->lost_ns = c->archived_ns;
+    d->lost_ns = c->latest_ns;
     atomic_store(&d->first_told, told);
     atomic_store(&d->first, d->table.first);
     while (n < m->count && m->run[n].to <= absent_to(d))
         n++;
-    if (n < m->count && m->run[n].from > absent_to(d)) /* nothing could fill the gap */
-        n = m->count;
+    if (n < m->count && m->run[n].from > absent_to(d) && d->find_archived == NULL)
+        n = m->count; /* nothing could search the gap */
     m->count -= n;
     memmove(&m->run[0], &m->run[n], m->count * sizeof m->run[0]);
     return n;
@@ -211,9 +211,18 @@ static int load_run(struct dedupe *d, const struct run *r)
     return e;
 }
 
+/* The packs may reach beyond the caller's snapshot, which then does not know their latest time. */
+static uint64_t latest_unseen_ns(const struct dedupe *d, const struct dedupe_config *c)
+{
+#ifdef PLANT_DEDUPE_PACKS_UNSEEN
+    return c->latest_ns;
+#endif
+    return d->unseen <= MAX(c->latest_index, absent_to(d)) ? c->latest_ns : UINT64_MAX;
+}
+
 /* Fills the table from the newest runs. If one is damaged, the next reader reports that. No event
  * that is missing in the table was later than floor_ns. */
-static int load_newest(struct dedupe *d)
+static int load_newest(struct dedupe *d, const struct dedupe_config *c)
 {
     const struct run_set *s = d->runs;
 #ifdef PLANT_DEDUPE_STARTS_SMALL
@@ -237,6 +246,7 @@ static int load_newest(struct dedupe *d)
     }
     atomic_store(&d->floor_ns, floor_ns);
     d->unseen = runs_before(s);
+    atomic_store(&d->unseen_ns, latest_unseen_ns(d, c));
     atomic_store(&d->late_before_ns, dedupe_floor_ns(d) > d->table.dropped_ns
                                          ? dedupe_floor_ns(d)
                                          : d->table.dropped_ns);
@@ -267,7 +277,7 @@ static int open_files(struct dedupe *d, const struct dedupe_config *c)
     atomic_store(&d->covered, d->entered);
     atomic_store(&d->committed, d->entered);
     if (e == 0)
-        e = load_newest(d);
+        e = load_newest(d, c);
     return e;
 }
 
@@ -289,9 +299,9 @@ int dedupe_open(struct dedupe **ret, const struct dedupe_config *config, uint64_
     d->merges_at_once = config->merges_at_once;
     d->repeated = config->repeated;
     d->find_archived = config->find_archived;
+    d->filtered_to = config->find_archived != NULL ? config->filtered_to : NULL;
     d->arg = config->arg;
     dedupe_archive(d, config->archived_index);
-    atomic_store(&d->unseen_ns, config->archived_ns);
     pthread_mutex_init(&d->lock, NULL);
     pthread_mutex_init(&d->filter_lock, NULL);
     e = ring_init(&d->asked, LOOKUP_RING);

@@ -17,6 +17,7 @@
 #include "base/report.h"
 #include "cluster/disk/tiers.h"
 #include "proto/wire.pb.h"
+#include "store/dedupe/fingerprints.h"
 #include "store/gaps/gaps.h"
 #include "store/state/loads.h"
 #include "store/state/marks.h"
@@ -176,17 +177,40 @@ static int find_archived(void *arg, const struct dedupe_question *q, struct entr
 
     if (s->config.find_archived != NULL)
         return s->config.find_archived(s->config.arg, q, ret);
-    e = s->archived == NULL ? archived_open(&s->archived, s->config.log_dir, false) : 0;
+    e = s->archived == NULL ? archived_open(&s->archived, s->config.log_dir, s->hash_key, false)
+                            : 0;
     if (e == 0) {
         e = archived_find(s->archived, q, ret);
         dedupe_archive_ends(s->dedupe, archived_latest_ns(s->archived));
     }
+    if (e == -ENOMEDIUM && entry_index(ret) > s->base_index && s->config.damaged != NULL)
+        s->config.damaged(s->config.arg, entry_index(ret));
     if (e < 0 && e != -EINPROGRESS)
         report_every(&limit, 60 * NS_PER_S, REPORT_WARN, "archive_not_asked",
-                     "events that may be duplicates of archived ones are refused, and have to be "
-                     "sent again: %s",
+                     "events that may be duplicates of packed or archived ones are refused, and "
+                     "have to be sent again: %s",
                      tiers_strerror(e == -ENOMEDIUM ? -EREMOTEIO : e));
     return e;
+}
+
+/* Called by the store thread. */
+static uint64_t filtered_to(void *arg, uint64_t after, uint64_t to)
+{
+    const struct store *s = arg;
+
+    return fingerprints_reach(s->config.log_dir, after, to);
+}
+
+static void store_packed(void *arg, uint64_t index)
+{
+    struct store *s = arg;
+
+    if (index == s->packed_index)
+        return;
+    s->packed_index = index;
+    if (s->dedupe != NULL)
+        dedupe_packed(s->dedupe, index);
+    wake_up(&s->wake);
 }
 
 static void store_based(void *arg, uint64_t index)
@@ -215,9 +239,11 @@ static int store_open(void *arg, const uint8_t cluster_id[16], uint64_t last_ind
         .merges_at_once = s->config.dedupe_merges_at_once,
         .repeated = on_repeated,
         .find_archived = has_archive(s) ? find_archived : NULL,
+        .filtered_to = s->config.log_dir != NULL ? filtered_to : NULL,
         .archived_index = s->base_index,
         .lost_index = s->lost,
-        .archived_ns = s->event_ns_max != 0 ? s->event_ns_max : UINT64_MAX,
+        .latest_ns = s->event_ns_max != 0 ? s->event_ns_max : UINT64_MAX,
+        .latest_index = s->loaded_index,
         .arg = s,
     };
     int e;
@@ -227,9 +253,11 @@ static int store_open(void *arg, const uint8_t cluster_id[16], uint64_t last_ind
     pthread_rwlock_wrlock(&s->lock);
     e = dedupe_open(&s->dedupe, &config, ret_covered);
     pthread_rwlock_unlock(&s->lock);
-    if (e == 0)
-        tell_late(s);
-    return e;
+    if (e < 0)
+        return e;
+    dedupe_packed(s->dedupe, s->packed_index);
+    tell_late(s);
+    return 0;
 }
 
 /* Forgets all open questions, and the cluster gets its blocks back. The workers keep the last
@@ -242,6 +270,7 @@ static void store_close(void *arg)
     atomic_store(&s->opened, false);
     dedupe_close(s->dedupe);
     s->dedupe = NULL;
+    s->closes++;
     archived_close(s->archived);
     s->archived = NULL;
     archived_close(atomic_exchange(&s->spare, NULL));
@@ -594,6 +623,7 @@ void store_app(struct store *s, struct cluster_app *ret)
         .cut = store_cut,
         .apply = store_apply,
         .based = store_based,
+        .packed = store_packed,
         .open = store_open,
         .opened = store_opened,
         .close = store_close,
@@ -710,16 +740,28 @@ int store_find(struct store *s, struct store_find *f)
 
 uint64_t store_base_index(const struct store *s) { return s->base_index; }
 
+/* A search that was open while the index closed may describe records that were cut. */
 int store_find_archived(struct store *s, struct store_find *f)
 {
-    struct archived *a = atomic_exchange(&s->spare, NULL);
+    struct archived *a;
     struct entry found;
-    int r = a == NULL ? archived_open(&a, s->config.log_dir, true) : 0;
+    uint64_t closes;
+    int r;
 
+    pthread_rwlock_rdlock(&s->lock);
+    closes = s->closes;
+    a = atomic_exchange(&s->spare, NULL);
+    r = a == NULL ? archived_open(&a, s->config.log_dir, s->hash_key, true) : 0;
+    pthread_rwlock_unlock(&s->lock);
     if (r < 0)
         return r;
     r = archived_find(a, &f->archive, &found);
-    archived_close(atomic_exchange(&s->spare, a));
+    archived_rest(a);
+    pthread_rwlock_rdlock(&s->lock);
+    if (closes == s->closes)
+        a = atomic_exchange(&s->spare, a);
+    pthread_rwlock_unlock(&s->lock);
+    archived_close(a);
     if (r > 0)
         f->place = (struct dedupe_place){ entry_index(&found), entry_slot(&found) };
     return r;

@@ -46,6 +46,8 @@ struct store_config {
     /* looked_up() may have a block to return, so the cluster thread has to be woken. May be
      * NULL. */
     void (*looked_up)(void *arg);
+    /* A look-up could not read this record of a local pack. May be NULL. */
+    void (*damaged)(void *arg, uint64_t index);
     /* Stands in for store/dedupe/archived.h where the log has no directory. May be NULL. */
     int (*find_archived)(void *arg, const struct dedupe_question *q, struct entry *ret);
     /* A thread of the store met an error that ends the node. */

@@ -37,6 +37,8 @@ struct store {
     struct wake wake, look_up_wake;
     struct thread thread, look_up_thread;
     _Atomic uint64_t base_index; /* the node has no entries up to here */
+    uint64_t packed_index;       /* as cluster_app.packed() was told */
+    uint64_t closes;             /* of the index; under the lock */
     uint64_t event_ns_max;       /* as in a checkpoint */
     struct archived *archived;   /* the look-up thread's; NULL: it was not needed yet */
     /* Kept from one `get` to the next. A second one at the same time makes its own. */

@@ -19,6 +19,7 @@
  * as runs do not fall behind. */
 #define STORE_NICE     5
 #define STORE_QUIET_NS (200 * NS_PER_MS) /* without a new event: merges then need no rest */
+#define CACHES_KEEP_NS (2 * NS_PER_S)    /* after the last look-up */
 
 /* What the store thread remembers about its merges. */
 struct merges {
@@ -155,10 +156,18 @@ static void store_main(void *arg)
     }
 }
 
+static void free_caches(struct store *s)
+{
+    pthread_rwlock_rdlock(&s->lock);
+    archived_rest(s->archived);
+    pthread_rwlock_unlock(&s->lock);
+}
+
 static void look_up_main(void *arg)
 {
     struct store *s = arg;
     int rest_ms = STORE_RETRY_MS;
+    uint64_t worked_ns = 0;
 
     while (!thread_stops(&s->look_up_thread)) {
         int e = store_look_up(s);
@@ -168,6 +177,10 @@ static void look_up_main(void *arg)
             return;
         }
         rest_ms = next_rest_ms(rest_ms, e == 0);
+        if (e != 0)
+            worked_ns = clock_monotonic_ns();
+        else if (clock_monotonic_ns() > worked_ns + CACHES_KEEP_NS)
+            free_caches(s);
         if (e == DEDUPE_ANSWERED && s->config.looked_up != NULL)
             s->config.looked_up(s->config.arg);
         if (e == DEDUPE_WAITS)
