@@ -539,7 +539,13 @@ def headlines(results: Results) -> list[str]:
         Killing the leader pauses receipts for {median("kill", "leader_kill_gap_ms")}. The producer and all nodes share
         {", or for some figures ".join(machines)}."""
     rival = f"NATS JetStream gets the same load, at equal durability. {verdicts(results['nats_batch'].figures)}"
-    return [paragraphs(own), paragraphs(rival)]
+    blocks = [paragraphs(own), paragraphs(rival)]
+    if "questions" in results:
+        worst = min(results["questions"].figures[ASKED % ("packed", name + "_ratio")].median for name in QUESTIONS)
+        blocks.append(paragraphs(f"""For ten questions of an analyst about 8 million events, DuckDB takes
+            {median("questions", ASKED % ("packed", "mean_of_10"))} times as long as Sluice, by the geometric mean. For
+            Sluice's worst question or export, that ratio is {worst:.2g}."""))
+    return blocks
 
 
 def readme(old: str, results: Results) -> str:
