@@ -265,6 +265,31 @@ static void many_symbols_share_pages(void **state)
     }
 }
 
+/* The file is emptied after one symbol's counts were read, so the next ones come from memory. */
+static void a_walk_over_all_symbols_keeps_its_pages(void **state)
+{
+    struct event_history *h = *state;
+    char name[SEALED_NAME_BYTES];
+    struct index_count count;
+    struct index_list l;
+    struct index *x;
+
+    event_history_write(h, 2, 4000, 3000);
+    assert_int_equal(index_save(h->fd, h->list.at, NULL), 0);
+    assert_int_equal(index_open(&x, h->fd, h->list.at->epoch, h->list.at->first), 0);
+    assert_true(x->header.symbols > 41);
+    for (uint32_t row = 1; row <= 41; row++) {
+        if (row == 41) {
+            sealed_index_name(h->list.at->epoch, h->list.at->first, name);
+            assert_int_equal(close(openat(h->fd, name, O_WRONLY | O_TRUNC)), 0);
+        }
+        assert_int_equal(index_counts_open(&l, x, row), 0);
+        assert_int_equal(index_counts_next(&l, &count), 1);
+    }
+    assert_int_equal(index_check(x), -EILSEQ);
+    index_close(x);
+}
+
 /* --- files ------------------------------------------------------------------------------------ */
 
 static unsigned fail_at, operations;
@@ -735,6 +760,7 @@ int main(void)
         INDEX_TEST(an_index_has_what_its_segment_has),
         INDEX_TEST(indexes_of_earlier_versions_list_all_their_events),
         INDEX_TEST(many_symbols_share_pages),
+        INDEX_TEST(a_walk_over_all_symbols_keeps_its_pages),
         INDEX_TEST(a_failure_at_any_step_leaves_no_index_or_a_whole_one),
         INDEX_TEST(a_flipped_bit_is_met_as_rot),
         INDEX_TEST(a_cut_of_the_log_removes_the_indexes_of_what_changes),

@@ -276,6 +276,12 @@ static void limits_end_a_query_and_are_told(void **state)
     assert_true(result.late && n == 0);
     q.stop = &stop;
     assert_int_equal(query_counts(r->parts, &q, GROUP_NONE, &groups, &n, &result), -ECANCELED);
+    /* Also a count that reads nothing but an index file. */
+    assert_int_equal(index_save(r->h->fd, r->h->list.at, NULL), 0);
+    parts_close(r->parts);
+    assert_int_equal(parts_open(&r->parts, r->h->dir, false), 0);
+    q = (struct query){ .to_ns = UINT64_MAX, .last = r->h->list.at->next - 1, .stop = &stop };
+    assert_int_equal(query_counts(r->parts, &q, GROUP_SYMBOL, &groups, &n, &result), -ECANCELED);
     q = (struct query){ .to_ns = UINT64_MAX, .last = UINT64_MAX };
     assert_int_equal(query_events(r->parts, &q, false, 0, (struct query_place){ .index = 1u << 30 },
                                   model_each_forwards, r, &result),

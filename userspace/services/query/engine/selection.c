@@ -113,10 +113,12 @@ int run_result(const struct run *r, int e)
 /* The node's own searches have no reservation and go on, since receipts may depend on them. */
 static int check_memory(void) { return budget_entered() != NULL ? budget_check(0) : 0; }
 
+static bool is_stopped(const struct run *r) { return r->query->stop != NULL && *r->query->stop; }
+
 int run_look_at_clock(struct run *r)
 {
     job_pause_point(); /* for the job `latest` */
-    if (r->query->stop != NULL && *r->query->stop)
+    if (is_stopped(r))
         return -ECANCELED;
     if (r->query->deadline_ns > 0 && clock_monotonic_ns() > r->query->deadline_ns)
         r->result->late = true;
@@ -414,7 +416,7 @@ static void allow_list(struct run *r, struct part *part)
 
 int opened_init(struct opened *o, struct run *r, struct part *part)
 {
-    int e = part->form != PART_INDEXED ? run_look_at_clock(r) : check_memory();
+    int e = part->form != PART_INDEXED || is_stopped(r) ? run_look_at_clock(r) : check_memory();
 
     *o = (struct opened){ .part = part };
     allow_list(r, part);

@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -16,6 +17,17 @@
 #include "cluster/read/sealed.h"
 #include "query/index/format/pack.h"
 #include "query/index/totals.h"
+
+#define READS_UNKEPT 16u /* a query that reads no more pages gains nothing by keeping them */
+
+/* The pages of a file that were read last: an even and an odd one of each section. The rows and
+ * lists of neighbouring symbols share pages, so a walk over all symbols reads each page once. */
+struct index_recent {
+    pthread_mutex_t lock;
+    uint32_t reads;
+    uint32_t at[SECTION_N][2]; /* their numbers in the file; 0: none */
+    struct index_page (*page)[2];
+};
 
 /* --- opening ---------------------------------------------------------------------------------- */
 
@@ -93,6 +105,10 @@ int index_open(struct index **ret, int dir, uint64_t epoch, uint64_t first)
     if (x == NULL)
         return -ENOMEM;
     e = open_file(x, dir, epoch, first);
+    if (e == 0 && (x->recent = malloc(sizeof *x->recent)) == NULL)
+        e = -ENOMEM;
+    if (e == 0)
+        *x->recent = (struct index_recent){ .lock = PTHREAD_MUTEX_INITIALIZER };
     if (e < 0) {
         index_close(x);
         return e;
@@ -136,38 +152,64 @@ void index_close(struct index *x)
         close(x->file);
     free((void *)x->image);
     free(x->totals);
+    if (x->recent != NULL)
+        free(x->recent->page);
+    free(x->recent);
     free(x);
 }
 
 /* --- pages and rows --------------------------------------------------------------------------- */
 
+static int read_page(const struct index *x, uint32_t at, struct index_page *ret)
+{
+    const int e = file_read(x->file, ret, sizeof *ret, at * (uint64_t)INDEX_PAGE_BYTES);
+
+    return e == -EIO || (e == 0 && !page_is_good(ret, x->seed, at)) ? -EILSEQ : e;
+}
+
+static int read_recent_page(const struct index *x, enum index_section s, uint32_t at,
+                            struct index_page *ret)
+{
+    struct index_recent *r = x->recent;
+    int e = 0;
+
+    assert(at > 0 && s < SECTION_N);
+    pthread_mutex_lock(&r->lock);
+    if (r->at[s][at % 2] == at) {
+        *ret = r->page[s][at % 2];
+    } else if ((e = read_page(x, at, ret)) == 0) {
+        if (r->page == NULL && ++r->reads > READS_UNKEPT)
+            r->page = malloc(SECTION_N * sizeof *r->page);
+        if (r->page != NULL) {
+            r->page[s][at % 2] = *ret;
+            r->at[s][at % 2] = at;
+        }
+    }
+    pthread_mutex_unlock(&r->lock);
+    return e;
+}
+
 /* Page `number` of a section. */
 static int get_page(const struct index *x, enum index_section s, uint64_t number,
                     struct index_page *buf, const struct index_page **ret)
 {
-    uint32_t at = x->header.section[s].page + (uint32_t)number;
-    int e = 0;
+    const uint32_t at = x->header.section[s].page + (uint32_t)number;
 
     if (number >= x->header.section[s].pages)
         return -EILSEQ;
     *ret = x->image != NULL ? x->image + at : buf;
-    if (x->image == NULL) {
-        e = file_read(x->file, buf, sizeof *buf, at * (uint64_t)INDEX_PAGE_BYTES);
-        if (e == 0 && !page_is_good(buf, x->seed, at))
-            e = -EILSEQ;
-    }
-    return e == -EIO ? -EILSEQ : e;
+    return x->image != NULL ? 0
+           : s < SECTION_N  ? read_recent_page(x, s, at, buf)
+                            : read_page(x, at, buf);
 }
 
 int index_check(const struct index *x)
 {
-    const struct index_page *page;
-    struct index_page buf;
+    struct index_page page;
     int e = 0;
 
-    for (unsigned s = 0; s < INDEX_SECTIONS_MAX; s++)
-        for (uint32_t i = 0; e == 0 && i < x->header.section[s].pages; i++)
-            e = get_page(x, s, i, &buf, &page);
+    for (uint32_t at = 1; e == 0 && x->file >= 0 && at < x->header.pages; at++)
+        e = read_page(x, at, &page);
     return e;
 }
 
@@ -421,8 +463,8 @@ static int get_events_page(struct index_cursor *c, uint64_t number, const struct
              pages = c->index->header.section[SECTION_EVENTS].pages;
     int e;
 
-    if (c->index->image != NULL || number >= pages)
-        return get_page(c->index, SECTION_EVENTS, number, NULL, ret);
+    if (c->index->image != NULL || number >= pages || first == last)
+        return get_page(c->index, SECTION_EVENTS, number, c->ahead, ret);
     if (at < c->ahead_first || at >= c->ahead_first + c->ahead_n) {
         last = last < pages ? last : pages - 1;
         if (c->newest_first)

@@ -2,7 +2,8 @@
  * index.h - reads an index (format.h), from its file or from memory.
  *
  * Thread:  an open index never changes: any number of threads may ask. A cursor has one owner.
- * Memory:  a page for each index, some 100 KiB for a cursor.
+ * Memory:  a page for each index, and up to 80 KiB more for one that is read much; some
+ *           100 KiB for a cursor.
  * Errors:  -EILSEQ: the index is damaged, or of another segment; the caller builds it anew.
  */
 #ifndef SLUICE_STORE_INDEX_INDEX_H
@@ -20,6 +21,7 @@
 struct index {
     int file;                       /* -1: in memory */
     const struct index_page *image; /* checked when it was taken; NULL: in the file */
+    struct index_recent *recent;    /* of a file */
     uint32_t seed;
     struct index_header header;
     void *totals; /* not NULL: it is a summary in the form of totals.h, and has no pages */
