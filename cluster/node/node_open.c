@@ -272,6 +272,9 @@ static int node_check_replayed(struct cluster *c)
                                &damage);
     if (e == -EILSEQ && repair_begin(c, &damage, rot) == 0)
         return 0;
+    if (e == -EILSEQ)
+        return cluster_fail(c, e, "log: %s; `sluice log verify %s` names the file", rot,
+                            c->config.dir);
     return e == 0 ? 1 : cluster_fail(c, e, "log: %s: %s", rot, strerror(-e));
 }
 
