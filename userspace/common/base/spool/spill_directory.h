@@ -16,8 +16,8 @@ static inline bool spill_directory_exists(const char *data_dir)
 {
     char path[PATH_MAX];
 
-    snprintf(path, sizeof path, "%s/" SPILL_DIRECTORY, data_dir);
-    return file_exists(AT_FDCWD, path);
+    return (size_t)snprintf(path, sizeof path, "%s/" SPILL_DIRECTORY, data_dir) < sizeof path &&
+           file_exists(AT_FDCWD, path);
 }
 
 #endif
