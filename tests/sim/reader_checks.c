@@ -223,6 +223,13 @@ void reader_checks_reading(struct program *p)
         p->was_hidden[i] |= withdrawals_hidden(list, p->log, i);
 }
 
+/* A position without events may be the first thing that the program gets from this log. */
+void reader_checks_position(struct program *p)
+{
+    if (p->log != NULL)
+        change_log(p, &p->after);
+}
+
 void reader_checks_event(struct program *p, const struct ingestion_id *id, uint32_t number)
 {
     const struct dedupe_place place = { id->index, (uint16_t)id->slot };

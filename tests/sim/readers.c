@@ -296,6 +296,7 @@ static void take_frame(struct program *p, const uint8_t *body, size_t size)
             take_event(p, data, bytes);
             continue;
         }
+        reader_checks_position(p);
         snprintf(text, sizeof text, "%.*s", (int)bytes, (const char *)data);
         if (ingestion_id_parse(&p->after, text) < 0)
             violation("reader %u is given the position '%s'", p->number, text);

@@ -70,6 +70,7 @@ void reader_checks_begun(struct program *p, const struct record_source *log,
 /* The node is about to read for the program, which is not owed what is withdrawn now. */
 void reader_checks_reading(struct program *p);
 void reader_checks_event(struct program *p, const struct ingestion_id *id, uint32_t number);
+void reader_checks_position(struct program *p); /* before it takes a frame's position */
 /* The first entry up to the program's position of which it lacks an event; 0: there is none. */
 uint64_t reader_checks_gap(struct program *p);
 void reader_checks_complete(struct program *p);

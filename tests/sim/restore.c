@@ -432,7 +432,7 @@ void restore_check(const struct member *m, int members)
             empty_caches(m, members);
         lose_pack(link, link->range.last >= last, last);
     } else {
-        if (!wants_table && chance(30))
+        if (!wants_table && chance(55))
             check_same_prefix();
         else
             check_new_prefix(c);
