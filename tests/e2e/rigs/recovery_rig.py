@@ -21,12 +21,15 @@ def fill_bucket(s3: S3Server, packs: int, binaries: str = BIN) -> None:
     node = Node("lost", **EAGER, archive__url=str(bucket), archive__pack_bytes="64KiB", audit__sign_interval_s=1)
     node.binaries = binaries
     with node:
-        batches = 14 * packs + 14  # at most 14 of them end a segment, and each segment fills a pack
-        for _ in range(batches):
-            stored(node.port, [trade("old", os.urandom(64), i, padding=500) for i in range(90)])
-        # A restored node reads late packs for its tree, unless the bucket has a checkpoint's record and its span.
-        reached(node, "signed")
-        reached(node, "archived")
+        batches = 0
+        # At most 14 batches end a segment, which fills a pack. On a slow machine, segments end early and share packs.
+        while (missing := packs - len(list(bucket.glob("packs/*.pack")))) > 0:
+            for _ in range(14 * missing + 14):
+                stored(node.port, [trade("old", os.urandom(64), i, padding=500) for i in range(90)])
+                batches += 1
+            # A restored node reads late packs for its tree, unless the bucket has a checkpoint's record and its span.
+            reached(node, "signed")
+            reached(node, "archived")
         wait_until(lambda: list(bucket.glob("tree/%020d-*.tiles" % (batches * 90 // 256))), "the last span is there")
     for file in bucket.rglob("*"):
         if file.is_file():

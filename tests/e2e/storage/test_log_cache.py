@@ -26,7 +26,8 @@ def cache(node: Node) -> dict[str, int]:
 
 def expect_events(node: Node, events: int) -> None:
     expect_equal(sum(1 for _ in node.tail()), events, "the events of `tail`")
-    expect_equal(len(node.cli("query", "--format", "csv").stdout.splitlines()), 1 + events, "the lines of a query")
+    expect_equal(len(node.cli("query", "--order", "log", "--format", "csv").stdout.splitlines()), 1 + events,
+                 "the lines of a query")  # by time, it would scan stripes
 
 
 def test_leader_and_followers_read_from_memory() -> None:
