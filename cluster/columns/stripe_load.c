@@ -287,25 +287,36 @@ static int load_columns(struct loading *l, struct stripe_vector *vector, uint64_
     return e;
 }
 
+/* Returns false unless the bytes have a time for exactly so many events. */
+static bool expand_arrivals(struct wire w, uint32_t events, uint32_t *restrict ret)
+{
+    uint32_t now = 0, place = 0;
+
+    for (uint64_t step, n; wire_left(&w) > 0;) {
+        if (!wire_varint(&w, &step) || !wire_varint(&w, &n) || step > UINT32_MAX ||
+            n > events - place)
+            return false;
+        now += (uint32_t)step;
+        for (const uint32_t end = place + (uint32_t)n; place < end; place++)
+            ret[place] = now;
+    }
+    return place == events;
+}
+
 static int load_arrivals(struct stripe_reader *r, const struct byte_source *from)
 {
     const uint32_t events = r->stripe->events;
-    uint32_t *delta = take_memory(r, events * sizeof *delta), now = 0, place = 0;
+    uint32_t *delta = take_memory(r, events * sizeof *delta);
     int e = delta != NULL ? read_piece(from, r->stripe->arrivals, &r->heavy) : -ENOMEM;
-    struct stripe_cursor c = { .left = wire_init(NULL, 0) };
+    struct wire plain = wire_init(NULL, 0);
 
     if (e == 0 && r->heavy.bytes > 0) {
         const size_t bytes = ZSTD_getFrameContentSize(r->heavy.data, r->heavy.bytes);
 
-        if ((e = decompress(r, r->heavy.data, r->heavy.bytes, bytes, &c.left.at)) == 0)
-            c.left.end = c.left.at + bytes;
+        if ((e = decompress(r, r->heavy.data, r->heavy.bytes, bytes, &plain.at)) == 0)
+            plain.end = plain.at + bytes;
     }
-    while (e == 0 && !c.is_bad && wire_left(&c.left) > 0) {
-        now += (uint32_t)stripe_take(&c, UINT32_MAX);
-        for (uint64_t n = stripe_take(&c, events - place); n > 0; n--)
-            delta[place++] = now;
-    }
-    if (e == 0 && (c.is_bad || place != events))
+    if (e == 0 && !expand_arrivals(plain, events, delta))
         e = -EILSEQ;
     r->receive_delta = e == 0 ? delta : NULL;
     return e;
