@@ -389,6 +389,8 @@ There are [many more benchmarks](../design/testing.md#benchmarks).
   On such a host, `pipeline.group_commit_us: 1700` can shorten the slowest receipts, and raises the median.
 - A query uses at most three threads of the [pool](../operate/jobs.md#the-pool). Some events are
   [read one by one](../design/columns.md#known-limits), such as those in packs of release 0.8.
+- Beside DuckDB, Sluice is weakest with archived events, and with bars of many thousand symbols.
+  `tests/bench/questions.py` has options for both, and for real ticks, HTTP and Python.
 - Late events cost more CPU time as the archive grows: `tests/bench/archive.py growth` shows how much.
 - An event that comes again in another encoding is compared with the stored one, for which a block or a chunk is read.
   That is far slower in random order than in that of the log. When the queue is full, events are refused as OVERLOADED.
@@ -542,7 +544,7 @@ def headlines(results: Results) -> list[str]:
     blocks = [paragraphs(own), paragraphs(rival)]
     if "questions" in results:
         worst = min(results["questions"].figures[ASKED % ("packed", name + "_ratio")].median for name in QUESTIONS)
-        blocks.append(paragraphs(f"""For ten questions of an analyst about 8 million events, DuckDB takes
+        blocks.append(paragraphs(f"""For ten questions of an analyst about 8 million events of 2,000 symbols, DuckDB takes
             {median("questions", ASKED % ("packed", "mean_of_10"))} times as long as Sluice, by the geometric mean. For
             Sluice's worst question or export, that ratio is {worst:.2g}."""))
     return blocks
