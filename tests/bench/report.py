@@ -544,9 +544,9 @@ def headlines(results: Results) -> list[str]:
     blocks = [paragraphs(own), paragraphs(rival)]
     if "questions" in results:
         worst = min(results["questions"].figures[ASKED % ("packed", name + "_ratio")].median for name in QUESTIONS)
-        blocks.append(paragraphs(f"""For ten questions of an analyst about 8 million events of 2,000 symbols, DuckDB takes
-            {median("questions", ASKED % ("packed", "mean_of_10"))} times as long as Sluice, by the geometric mean. For
-            Sluice's worst question or export, that ratio is {worst:.2g}."""))
+        blocks.append(paragraphs(f"""For ten questions of an analyst about 8 million events of 2,000 symbols,
+            DuckDB takes {median("questions", ASKED % ("packed", "mean_of_10"))} times as long as Sluice, by the
+            geometric mean. For Sluice's worst question or export, that ratio is {worst:.2g}."""))
     return blocks
 
 

@@ -86,7 +86,7 @@ static void expect_hybrid(struct wire w, const uint16_t *want, size_t n, unsigne
 
 static void the_hybrid_has_each_number_in_any_width(void **state)
 {
-    uint16_t number[ROWS];
+    uint16_t number[ROWS] = { 0 };
 
     for (unsigned round = 0; round < 320; round++) {
         const unsigned bits = 1 + round % 16;

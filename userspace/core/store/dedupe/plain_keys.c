@@ -68,7 +68,10 @@ static int read_list(struct unpacked **ret, int dir, const struct sealed_segment
         return e;
     }
     qsort(list + records, n - records, sizeof *list, compare_items);
-    list = realloc(list, n * sizeof *list) ?: list;
+    uint64_t *const shorter = realloc(list, n * sizeof *list);
+
+    if (shorter != NULL)
+        list = shorter;
     if ((*ret = unpacked_add(key_of(s, range.after), list, n * sizeof *list, free)) == NULL)
         return -ENOMEM;
     *ret_range = range;
