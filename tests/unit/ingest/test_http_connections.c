@@ -533,6 +533,7 @@ static int take(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t 
 {
     assert_null(tls);
     assert_true(bytes < sizeof taken);
+    assert_int_equal(atomic_load(&taken_fd), -1); /* so the test has read the last request */
     memcpy(taken, data, bytes);
     taken[bytes] = '\0';
     atomic_store(&taken_fd, fd);
