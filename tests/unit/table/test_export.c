@@ -144,7 +144,7 @@ static struct event_out encode(uint8_t to[1024], const struct made *m, uint32_t 
     return (struct event_out){ .event = to, .event_bytes = (uint32_t)(end - to) };
 }
 
-/* What the log says about a row. The score is negative for none. */
+/* The log's record, header and descriptor of a row, and its score (negative for none). */
 struct logged {
     struct log_record record;
     struct block_header header;

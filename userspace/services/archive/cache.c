@@ -153,7 +153,7 @@ static struct piece *piece_make_room(struct cache *c, uint64_t bytes)
     }
 }
 
-/* What somebody wants of an object. */
+/* A reader's request for bytes of an object. */
 struct wish {
     const char *object;
     uint64_t at, end;

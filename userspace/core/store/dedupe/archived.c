@@ -3,8 +3,8 @@
  * for one time takes as long in a year as in a day, and searches their filters and keys. Each stub
  * has such a tree of its segments, which is kept only in the cache.
  *
- * The list may be out of date. What it says about the records stays true, but a file may be gone or
- * be of another kind. Reading it then gives -ENOENT, and the search begins again with a new list.
+ * The list may be out of date. Its indexes and times stay true, but a file may be gone or be of
+ * another kind. Reading that file then gives -ENOENT, and the search begins again with a new list.
  */
 #include "store/dedupe/archived.h"
 

@@ -57,7 +57,7 @@ struct bars {
     const struct query *query;
     const struct bars_wanted *wanted;
     uint64_t events;
-    /* What the rules have set in `making` for the whole answer, and a piece may change. */
+    /* A piece may change these members of `making`, so this keeps those of the whole answer. */
     struct whole {
         uint64_t query_from_ns, from_ns, to_ns;
         uint8_t type;

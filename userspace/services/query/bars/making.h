@@ -78,7 +78,7 @@ struct making {
     enum bars_conditions chosen; /* by the setting */
     uint32_t listing_venue;      /* UINT32_MAX: none */
 
-    /* What stored bars depend on, and a piece cannot tell from its own query. */
+    /* Stored bars depend on these facts about the whole request, which a piece's query lacks. */
     bool names_symbols;     /* the request does */
     bool answer_has_trades; /* false also if the piece is the whole answer */
     enum { TRADED_UNKNOWN, TRADED_NEVER, TRADED_SOMETIME } window_symbol;

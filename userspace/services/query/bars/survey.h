@@ -11,7 +11,7 @@
 
 #include "query/bars/making.h"
 
-/* What the indexes tell about the events of one symbol, or of several. */
+/* The survey's findings about the events of one symbol, or of several. */
 struct outlook {
     uint64_t bars;           /* an estimate, which is rarely too low */
     uint64_t from_ns, to_ns; /* whole minutes that have the events */

@@ -10,7 +10,7 @@
 
 #define VECTOR_ROWS_MIN 8u /* fewer are quicker as events */
 
-/* What a row needs beside the stripe's directory. In a short scan, its bytes follow. */
+/* A row's values that the stripe's directory lacks. In a short scan, the event's bytes follow. */
 struct restored {
     uint32_t receive_delta_ns;
     uint16_t bytes;
@@ -35,7 +35,7 @@ static inline struct restored restored_of(const struct scan *s, const struct sca
     };
 }
 
-/* What the log says about an event, in the form that event_out.h takes. */
+/* An event's record, block header and descriptor, as event_out.h takes them. */
 struct logged {
     struct log_record record;
     struct block_header header;
