@@ -18,7 +18,7 @@ from typing import Iterable, NamedTuple
 # of its path.
 GROUPS = [
     ('', 'bpf/'),
-    ('userspace/common/', '''base/ config/ net/ telemetry/ event/
+    ('userspace/common/', '''base/ config/ net/ telemetry/ schema/ event/
         import/ import/json/ import/csv/ import/mapping/ import/file/ import/multicast/ pattern/'''),
     ('', '''cluster/log/ cluster/columns/ cluster/pack/ cluster/disk/ cluster/read/ cluster/write/ cluster/copy/
         cluster/wire/ cluster/ cluster/snapshot/ cluster/raft/ cluster/repair/ cluster/failover/ cluster/peers/

@@ -18,7 +18,14 @@
 #define EVENT_ENRICHMENT         EVENT_TOP_BIT(15)
 #define EVENT_ALL_FIELDS         (~EVENT_ENRICHMENT)
 
+/* Custom has only two fields. Its other bits stand for the fields in its body, by their numbers. */
+#define EVENT_BODY_BIT(number) EVENT_DETAIL_BIT(3 + (number) % (EVENT_NUMBERS - 3))
+#define EVENT_BODY_FIELDS      (UINT32_MAX << (EVENT_NUMBERS + 2)) /* all of the body */
+
 #define EVENT_VECTOR_ROWS 1024u
+
+struct body_cell;
+struct schema_field;
 
 /* A field that an event lacks is 0, or empty. */
 struct event_vector {
@@ -30,7 +37,7 @@ struct event_vector {
  * attributes, a trace, or fields of the producer, and none cancels or corrects a trade. */
 struct event_vectors {
     uint32_t rows; /* at most EVENT_VECTOR_ROWS */
-    uint8_t type;  /* TRADE or QUOTE */
+    uint8_t type;  /* TRADE, QUOTE, or one with a schema */
     /* By the number of the field. Only those are set that the reader has named. Of Event, that can
      * be its source, id, timestamp and symbol. */
     struct event_vector top[EVENT_NUMBERS], detail[EVENT_NUMBERS];
@@ -40,6 +47,11 @@ struct event_vectors {
      * Returns their number, or a negative errno. */
     int (*restore)(const struct event_vectors *self, uint32_t row, const uint8_t **ret);
     void *restore_arg;
+    /* Of a type with a schema: the cells (schema/body.h) of a singular field of the bodies, whose
+     * EVENT_BODY_BIT() the reader has named. body_split() would accept those bodies, but the cells
+     * are not checked. It fills n cells, beginning with the row `from`. */
+    void (*body)(const struct event_vectors *self, const struct schema_field *f, uint32_t from,
+                 uint32_t n, struct body_cell *ret);
     /* If they were asked for: the quote of each trade, with the timestamp 0 where it has none. */
     const struct event_vectors *quote;
 };

@@ -1,0 +1,292 @@
+/*
+ * body.c - checks a body, and walks through it: see body.h.
+ */
+#include "schema/body.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/protobuf/short_text.h"
+
+#define SECONDS_MIN INT64_C(-62135596800) /* these two are the limits of timestamp.proto */
+#define SECONDS_MAX INT64_C(253402300799)
+
+#define INLINE __attribute__((always_inline)) static inline
+
+static bool fail(struct body_check *c, enum body_fault fault, const struct schema_field *f)
+{
+    c->fault = fault;
+    c->field = f;
+    return false;
+}
+
+static struct wire wire_of(struct body_cell cell) { return wire_init(cell.data, cell.number); }
+
+INLINE bool take_value(struct wire *w, unsigned type, struct body_cell *ret)
+{
+    uint32_t bytes;
+
+    ret->data = w->at;
+    if (type == WIRE_VARINT)
+        return wire_varint(w, &ret->number);
+    if (type == WIRE_FIXED64)
+        return wire_fixed64(w, &ret->number);
+    if (type == WIRE_FIXED32 && wire_skip(w, type))
+        memcpy(&bytes, ret->data, sizeof bytes);
+    else if (type != WIRE_LENGTH || !wire_bytes(w, &ret->data, &bytes))
+        return false;
+    ret->number = bytes;
+    return true;
+}
+
+bool body_time(struct body_cell cell, struct body_time *ret)
+{
+    uint64_t part[2] = { 0, 0 };
+    uint32_t number, seen = 0;
+    unsigned type;
+
+    for (struct wire w = wire_of(cell); wire_left(&w) > 0; seen |= number)
+        if (!wire_tag(&w, &number, &type) || number > 2 || type != WIRE_VARINT ||
+            (seen & number) != 0 || !wire_varint(&w, &part[number - 1]))
+            return false;
+    *ret = (struct body_time){ (int64_t)part[0], (uint32_t)part[1] };
+    return ret->seconds >= SECONDS_MIN && ret->seconds <= SECONDS_MAX && part[1] < 1000000000;
+}
+
+/* --- checking --------------------------------------------------------------------------------- */
+
+static bool has_other_member(const struct schema_field *f, const struct body_cell *cell)
+{
+    for (unsigned i = 0; i < f->parent->children; i++)
+        if (cell[i].data != NULL && f->parent->child[i]->oneof == f->oneof)
+            return true;
+    return false;
+}
+
+bool body_split(struct body_check *c, const struct schema_field *message, struct body_cell of,
+                struct body_cell *ret)
+{
+    struct wire w = wire_of(of);
+
+    for (unsigned i = 0; i < message->children; i++)
+        ret[i] = (struct body_cell){ 0 };
+    if ((c->values += message->children) > BODY_VALUES_MAX || of.number > BODY_BYTES_LIMIT)
+        return fail(c, BODY_TOO_LARGE, message);
+    while (wire_left(&w) > 0) {
+        const uint8_t *const from = w.at;
+        struct body_cell cell;
+        uint32_t number;
+        unsigned type;
+
+        if (!wire_tag(&w, &number, &type) || !take_value(&w, type, &cell))
+            return fail(c, BODY_MALFORMED, message);
+        const struct schema_field *f = schema_numbered(message, number);
+
+        if (f == NULL) {
+            c->has_unknown = true;
+            continue;
+        }
+        struct body_cell *to = &ret[f->place];
+
+        if (type != f->wire && (type != WIRE_LENGTH || !schema_is_list(f)))
+            return fail(c, BODY_WIRE_TYPE, f);
+        if (schema_is_list(f)) {
+            cell.data = to->data ?: from;
+            cell.number = (uint64_t)(w.at - cell.data);
+        } else if (to->data != NULL) {
+            return fail(c, BODY_TWICE, f);
+        } else if (f->oneof != 0 && has_other_member(f, ret)) {
+            return fail(c, BODY_ONEOF, f);
+        }
+        *to = cell;
+    }
+    return true;
+}
+
+INLINE bool check_value(struct body_check *c, const struct schema_field *f, struct body_cell cell)
+{
+    switch (f->kind) {
+    case SCHEMA_STRING:
+        return short_text_valid(cell.data, cell.number) || utf8_valid(cell.data, cell.number) ||
+               fail(c, BODY_UTF8, f);
+    case SCHEMA_TIMESTAMP:
+        return body_time(cell, &(struct body_time){ 0 }) || fail(c, BODY_RANGE, f);
+    case SCHEMA_MESSAGE:
+        return body_check(c, f, cell);
+    case SCHEMA_ENUM:
+        c->has_unknown |= schema_word_name(f, (int32_t)cell.number) == NULL;
+        /* fall through */
+    default:
+        return body_number_fits(f, cell.number) || fail(c, BODY_RANGE, f);
+    }
+}
+
+/* A number, or the place and length of a text in its list. */
+static int by_key(const void *a, const void *b, void *texts)
+{
+    const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+
+    if (texts == NULL)
+        return (x > y) - (x < y);
+    return (uint16_t)x - (uint16_t)y
+               ?: memcmp((char *)texts + (x >> 16), (char *)texts + (y >> 16), (uint16_t)x);
+}
+
+__attribute__((noinline)) static bool has_key_twice(const struct schema_field *map,
+                                                    struct body_cell list)
+{
+    void *const texts = map->child[0]->wire == WIRE_LENGTH ? (void *)list.data : NULL;
+    uint64_t key[BODY_BYTES_LIMIT / 2]; /* an entry has at least two bytes */
+    struct body_cell entry;
+    struct body_walk w;
+    size_t n = 0;
+
+    for (body_walk_init(&w, map, list); body_walk_next(&w, &entry); n++) {
+        const struct body_cell k = body_child(map->child[0], entry);
+
+        key[n] = k.number | (texts != NULL && k.data != NULL ? (k.data - list.data) << 16 : 0);
+    }
+    qsort_r(key, n, sizeof *key, by_key, texts);
+    while (n > 1 && by_key(&key[n - 2], &key[n - 1], texts) != 0)
+        n--;
+    return n > 1;
+}
+
+static bool check_list(struct body_check *c, const struct schema_field *f, struct body_cell list)
+{
+    struct body_cell entry;
+    struct body_walk w;
+    uint32_t n = 0;
+
+    for (body_walk_init(&w, f, list); body_walk_next(&w, &entry); n++)
+        if (!check_value(c, f, entry))
+            return false;
+    if (w.packed.at == NULL)
+        return fail(c, BODY_MALFORMED, f);
+    if ((c->values += n) > BODY_VALUES_MAX)
+        return fail(c, BODY_TOO_LARGE, f);
+    return f->label != SCHEMA_MAP || n < 2 || !has_key_twice(f, list) || fail(c, BODY_KEY_TWICE, f);
+}
+
+INLINE bool check_field(struct body_check *c, const struct schema_field *f, struct body_cell cell)
+{
+    /* The absent value of a map is a message with all its defaults, and those count. */
+    if (cell.data == NULL && (f->kind != SCHEMA_MESSAGE || f->label != SCHEMA_PLAIN))
+        return true;
+    return schema_is_list(f) ? check_list(c, f, cell) : check_value(c, f, cell);
+}
+
+bool body_check_field(struct body_check *c, const struct schema_field *f, struct body_cell cell)
+{
+    return check_field(c, f, cell);
+}
+
+bool body_check(struct body_check *c, const struct schema_field *message, struct body_cell of)
+{
+    struct body_cell cell[SCHEMA_FIELDS_MAX];
+
+    if (!body_split(c, message, of, cell))
+        return false;
+    for (unsigned i = 0; i < message->children; i++)
+        if (!check_field(c, message->child[i], cell[i]))
+            return false;
+    return true;
+}
+
+const char *body_sentence(char ret[BODY_SENTENCE_BYTES], enum body_fault fault,
+                          const struct schema_field *f)
+{
+    static const char *const said[] = {
+        [BODY_MALFORMED] = "is not valid protobuf",
+        [BODY_WIRE_TYPE] = "is encoded as another type than ",
+        [BODY_TWICE] = "is there twice",
+        [BODY_ONEOF] = "is there beside another member of its oneof",
+        [BODY_KEY_TWICE] = "has a key twice",
+        [BODY_RANGE] = "is outside the range of ",
+        [BODY_UTF8] = "is not UTF-8",
+        [BODY_TOO_LARGE] = "has too many values",
+    };
+    const bool names_kind = fault == BODY_WIRE_TYPE || fault == BODY_RANGE;
+    char path[SCHEMA_PATH_BYTES];
+
+    assert(fault > BODY_FITS && fault <= BODY_TOO_LARGE);
+    snprintf(ret, BODY_SENTENCE_BYTES, "%.140s %s%s", schema_path(path, f), said[fault],
+             names_kind ? schema_kind_name(f->kind) : "");
+    return ret;
+}
+
+/* --- walking ---------------------------------------------------------------------------------- */
+
+void body_walk_init(struct body_walk *w, const struct schema_field *f, struct body_cell list)
+{
+    *w = (struct body_walk){ f, wire_of(list), wire_init(NULL, 0) };
+}
+
+/* Moves to the next field with this number, in bytes that body_split() has accepted. */
+static bool find_field(struct wire *w, uint32_t wanted, unsigned *ret_type, struct body_cell *ret)
+{
+    uint32_t number;
+
+    while (wire_left(w) > 0 && wire_tag(w, &number, ret_type) && take_value(w, *ret_type, ret))
+        if (number == wanted)
+            return true;
+    return false;
+}
+
+/* Packed numbers that break off leave packed.at NULL, for check_list(). */
+bool body_walk_next(struct body_walk *w, struct body_cell *ret)
+{
+    unsigned type;
+
+    while (wire_left(&w->packed) == 0) {
+        if (!find_field(&w->left, w->field->number, &type, ret))
+            return false;
+        if (type == w->field->wire)
+            return true;
+        w->packed = wire_of(*ret);
+    }
+    if (take_value(&w->packed, w->field->wire, ret))
+        return true;
+    w->packed.at = NULL;
+    return false;
+}
+
+struct body_cell body_child(const struct schema_field *child, struct body_cell message)
+{
+    struct wire w = wire_of(message);
+    struct body_cell cell;
+    unsigned type;
+
+    if (schema_is_list(child)) /* a walk passes over the other fields */
+        return message;
+    return find_field(&w, child->number, &type, &cell) ? cell : (struct body_cell){ 0 };
+}
+
+struct body_node body_member(struct body_node in, const char *name, size_t bytes, bool *ret_leads)
+{
+    const struct schema_field *f = in.field;
+    struct body_node found = { 0 };
+    char made[BODY_NUMBER_BYTES];
+    struct body_cell entry;
+    struct body_walk w;
+
+    if (f->label != SCHEMA_MAP) {
+        const bool has_fields = in.is_entry || (!schema_is_list(f) && !body_is_null(f, in.cell));
+
+        found.field = has_fields ? schema_named(f, name, bytes) : NULL;
+        found.cell = found.field != NULL ? body_child(found.field, in.cell) : found.cell;
+        return found;
+    }
+    for (body_walk_init(&w, f, in.cell); body_walk_next(&w, &entry);) {
+        const struct body_node key = { f->child[0], body_child(f->child[0], entry), false };
+        const struct value k = body_value(key, false, made);
+
+        if (k.bytes < bytes || memcmp(k.text, name, bytes) != 0)
+            continue;
+        if (k.bytes == bytes)
+            found = (struct body_node){ f->child[1], body_child(f->child[1], entry), false };
+        else
+            *ret_leads |= k.text[bytes] == '.';
+    }
+    return found;
+}

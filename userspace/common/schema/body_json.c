@@ -1,0 +1,202 @@
+/*
+ * body_json.c - the values of a body as JSON has them: see body.h.
+ */
+#include <inttypes.h>
+#include <math.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "base/clock.h"
+#include "base/digits.h"
+#include "base/text.h"
+#include "schema/body.h"
+
+#define QUICK_DECIMALS 9u
+
+static struct value text_of(const void *text, size_t bytes)
+{
+    return (struct value){ VALUE_TEXT, (uint32_t)bytes, bytes > 0 ? text : "" };
+}
+
+static struct value word_of(const char *word) { return text_of(word, strlen(word)); }
+
+/* digits / 10^scale */
+static struct value number_of(char *made, bool is_negative, uint64_t digits, unsigned scale)
+{
+    made[0] = '-';
+    return (struct value){ VALUE_NUMBER,
+                           (uint32_t)(digits_put_scaled(made + is_negative, digits, scale) - made),
+                           made };
+}
+
+static struct value signed_of(char *made, int64_t n)
+{
+    return number_of(made, n < 0, n < 0 ? 0 - (uint64_t)n : (uint64_t)n, 0);
+}
+
+/* The fewest digits that are read back as the same number. Most numbers of a market are short
+ * decimals, and one division shows that: it rounds as strtod() does. */
+static struct value real_of(char *made, double x, bool is_float)
+{
+    const double size = fabs(x), limit = is_float ? 1e6 : 1e15;
+    int bytes;
+
+    if (!isfinite(x))
+        return word_of(isnan(x) ? "NaN" : x > 0 ? "Infinity" : "-Infinity");
+    for (unsigned scale = 0; scale <= QUICK_DECIMALS; scale++) {
+        const double unit = (double)decimal_power(scale);
+
+        if (size * unit >= limit)
+            break;
+        const int64_t digits = (int64_t)(size * unit + 0.5);
+
+        if (is_float ? (float)digits / (float)unit == (float)size : (double)digits / unit == size)
+            return number_of(made, signbit(x), (uint64_t)digits, scale);
+    }
+    for (int digits = is_float ? 6 : 15;; digits++) {
+        bytes = snprintf(made, BODY_NUMBER_BYTES, "%.*g", digits, x);
+        if (is_float ? strtof(made, NULL) == (float)x : strtod(made, NULL) == x)
+            return (struct value){ VALUE_NUMBER, (uint32_t)bytes, made };
+    }
+}
+
+static struct value time_of(char *made, struct body_cell cell, bool in_ms)
+{
+    struct body_time t = { 0 };
+    struct tm day;
+
+    _Static_assert(BODY_NUMBER_BYTES >= TEXT_TIME_BYTES_MAX, "a time fits");
+    (void)body_time(cell, &t);
+    if (in_ms)
+        return signed_of(made, t.seconds * 1000 + t.nanos / 1000000);
+    if ((uint64_t)t.seconds < UINT64_MAX / NS_PER_S) {
+        text_time_put(made, (uint64_t)t.seconds * NS_PER_S + t.nanos);
+    } else {
+        gmtime_r(&(time_t){ t.seconds }, &day);
+        made += strftime(made, BODY_NUMBER_BYTES, "%4Y-%m-%dT%T.", &day);
+        made += sprintf(made, "%09" PRIu32 "Z", t.nanos) - (int)TEXT_TIME_BYTES;
+    }
+    return text_of(made, TEXT_TIME_BYTES);
+}
+
+struct value body_value(struct body_node n, bool in_ms, char *made)
+{
+    const struct schema_field *f = n.field;
+    const uint64_t wire = n.cell.number;
+    const char *word;
+
+    if (f == NULL || body_is_null(f, n.cell))
+        return (struct value){ .kind = VALUE_NONE };
+    if (f->label == SCHEMA_REPEATED && !n.is_entry)
+        return (struct value){ .kind = VALUE_LIST };
+    switch (f->kind) {
+    case SCHEMA_MESSAGE:
+        return (struct value){ .kind = VALUE_OBJECT };
+    case SCHEMA_STRING:
+        return text_of(n.cell.data, wire);
+    case SCHEMA_BYTES:
+        return text_of(made, wire > 0 ? text_base64_put(made, n.cell.data, wire) : 0);
+    case SCHEMA_BOOL:
+        return wire != 0 ? (struct value){ VALUE_TRUE, 4, "true" }
+                         : (struct value){ VALUE_FALSE, 5, "false" };
+    case SCHEMA_TIMESTAMP:
+        return time_of(made, n.cell, in_ms);
+    case SCHEMA_DOUBLE:
+    case SCHEMA_FLOAT:
+        return real_of(made, body_real(f, wire), f->kind == SCHEMA_FLOAT);
+    case SCHEMA_ENUM:
+        word = schema_word_name(f, (int32_t)wire);
+        return word != NULL ? word_of(word) : text_of(made, signed_of(made, (int32_t)wire).bytes);
+    default:
+        return body_is_unsigned_64(f) ? number_of(made, false, wire, 0)
+                                      : signed_of(made, body_integer(f, wire));
+    }
+}
+
+/* --- JSON ------------------------------------------------------------------------------------- */
+
+/* Each function takes NULL for `to`, and returns NULL if there is no room. */
+struct writing {
+    const char *end;
+    bool in_ms;
+    char made[BODY_MADE_BYTES];
+};
+
+static char *put_node(struct writing *x, char *to, struct body_node n);
+
+static char *put(const struct writing *x, char *to, const char *text, size_t bytes)
+{
+    return to != NULL && bytes <= (size_t)(x->end - to) ? mempcpy(to, text, bytes) : NULL;
+}
+
+static char *put_text(const struct writing *x, char *to, struct value v)
+{
+    return to != NULL && 6 * (size_t)v.bytes + 2 <= (size_t)(x->end - to)
+               ? to + text_json_put(to, v.text, v.bytes)
+               : NULL;
+}
+
+static char *put_message(struct writing *x, char *to, struct body_node n)
+{
+    struct body_cell cell[SCHEMA_FIELDS_MAX];
+    bool is_first = true;
+
+    (void)body_split(&(struct body_check){ 0 }, n.field, n.cell, cell);
+    to = put(x, to, "{", 1);
+    for (unsigned i = 0; i < n.field->children; i++) {
+        const struct schema_field *f = n.field->child[i];
+
+        if (cell[i].data == NULL && (f->label == SCHEMA_OPTIONAL || f->is_removed))
+            continue;
+        to = is_first ? put(x, to, "\"", 1) : put(x, to, ",\"", 2);
+        to = put(x, put(x, to, f->name, f->name_bytes), "\":", 2);
+        to = put_node(x, to, (struct body_node){ f, cell[i], false });
+        is_first = false;
+    }
+    return put(x, to, "}", 1);
+}
+
+static char *put_list(struct writing *x, char *to, struct body_node n)
+{
+    const bool is_map = n.field->label == SCHEMA_MAP;
+    struct body_node entry = { n.field, .is_entry = true };
+    struct body_walk w;
+
+    to = put(x, to, is_map ? "{" : "[", 1);
+    body_walk_init(&w, n.field, n.cell);
+    for (size_t commas = 0; to != NULL && body_walk_next(&w, &entry.cell); commas = 1) {
+        struct body_node value = entry;
+
+        to = put(x, to, ",", commas);
+        if (is_map) {
+            const struct schema_field *const *part = n.field->child;
+            const struct body_node key = { part[0], body_child(part[0], entry.cell), false };
+
+            to = put(x, put_text(x, to, body_value(key, false, x->made)), ":", 1);
+            value = (struct body_node){ part[1], body_child(part[1], entry.cell), false };
+        }
+        to = put_node(x, to, value);
+    }
+    return put(x, to, is_map ? "}" : "]", 1);
+}
+
+static char *put_node(struct writing *x, char *to, struct body_node n)
+{
+    if (schema_is_list(n.field) && !n.is_entry)
+        return put_list(x, to, n);
+    if (n.field->kind == SCHEMA_MESSAGE)
+        return put_message(x, to, n);
+    const struct value v = body_value(n, x->in_ms, x->made);
+
+    return v.kind == VALUE_TEXT ? put_text(x, to, v) : put(x, to, v.text, v.bytes);
+}
+
+char *body_put_json(char *to, const char *end, struct body_node n, bool in_ms)
+{
+    struct writing x;
+
+    assert(n.field != NULL && !body_is_null(n.field, n.cell));
+    x.end = end;
+    x.in_ms = in_ms;
+    return put_node(&x, to, n);
+}

@@ -1,0 +1,303 @@
+/*
+ * schema.c - builds the tree of a schema, checks it, and finds its fields.
+ */
+#include "schema/schema.h"
+
+#include <assert.h>
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/distance.h"
+#include "base/protobuf/wire.h"
+#include "base/text_fault.h"
+
+#define NUMBER_MAX ((1u << 29) - 1)
+
+static const struct {
+    const char *name;
+    uint8_t wire;
+} kinds[SCHEMA_KINDS] = {
+    [SCHEMA_DOUBLE] = { "double", WIRE_FIXED64 },
+    [SCHEMA_FLOAT] = { "float", WIRE_FIXED32 },
+    [SCHEMA_INT64] = { "int64", WIRE_VARINT },
+    [SCHEMA_UINT64] = { "uint64", WIRE_VARINT },
+    [SCHEMA_INT32] = { "int32", WIRE_VARINT },
+    [SCHEMA_FIXED64] = { "fixed64", WIRE_FIXED64 },
+    [SCHEMA_FIXED32] = { "fixed32", WIRE_FIXED32 },
+    [SCHEMA_BOOL] = { "bool", WIRE_VARINT },
+    [SCHEMA_STRING] = { "string", WIRE_LENGTH },
+    [SCHEMA_TIMESTAMP] = { "Timestamp", WIRE_LENGTH },
+    [SCHEMA_MESSAGE] = { "message", WIRE_LENGTH },
+    [SCHEMA_BYTES] = { "bytes", WIRE_LENGTH },
+    [SCHEMA_UINT32] = { "uint32", WIRE_VARINT },
+    [SCHEMA_ENUM] = { "enum", WIRE_VARINT },
+    [SCHEMA_SFIXED32] = { "sfixed32", WIRE_FIXED32 },
+    [SCHEMA_SFIXED64] = { "sfixed64", WIRE_FIXED64 },
+    [SCHEMA_SINT32] = { "sint32", WIRE_VARINT },
+    [SCHEMA_SINT64] = { "sint64", WIRE_VARINT },
+};
+
+const char *schema_kind_name(enum schema_kind kind)
+{
+    assert(kind >= SCHEMA_DOUBLE && kind < SCHEMA_KINDS);
+    return kinds[kind].name;
+}
+
+/* --- finding fields --------------------------------------------------------------------------- */
+
+static bool has_had_name(const struct schema_field *f, const char *name, size_t bytes)
+{
+    for (const char *at = f->former; *at != '\0'; at += *at == ' ') {
+        const size_t n = strcspn(at, " ");
+
+        if (n == bytes && memcmp(at, name, n) == 0)
+            return true;
+        at += n;
+    }
+    return false;
+}
+
+const struct schema_field *schema_named(const struct schema_field *message, const char *name,
+                                        size_t bytes)
+{
+    for (unsigned i = 0; i < message->children; i++)
+        if (message->child[i]->name_bytes == bytes &&
+            memcmp(message->child[i]->name, name, bytes) == 0)
+            return message->child[i];
+    for (unsigned i = 0; i < message->children; i++)
+        if (has_had_name(message->child[i], name, bytes))
+            return message->child[i];
+    return NULL;
+}
+
+/* The name in small letters, without underscores. */
+static const char *plain_name(char ret[SCHEMA_NAME_MAX + 2], const char *name, size_t bytes)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < bytes && n <= SCHEMA_NAME_MAX; i++)
+        if (name[i] != '_')
+            ret[n++] = name[i] != '\0' ? (char)tolower((unsigned char)name[i]) : '?';
+    ret[n] = '\0';
+    return ret;
+}
+
+const struct schema_field *schema_named_loosely(const struct schema_field *message,
+                                                const char *name, size_t bytes)
+{
+    const struct schema_field *found = schema_named(message, name, bytes);
+    char wanted[SCHEMA_NAME_MAX + 2], known[SCHEMA_NAME_MAX + 2];
+
+    if (found != NULL)
+        return found;
+    plain_name(wanted, name, bytes);
+    for (unsigned i = 0; i < message->children; i++) {
+        const struct schema_field *f = message->child[i];
+
+        if (strcmp(wanted, plain_name(known, f->name, f->name_bytes)) != 0)
+            continue;
+        if (found != NULL)
+            return NULL;
+        found = f;
+    }
+    return found;
+}
+
+const struct schema_field *schema_nearest(const struct schema_field *message, const char *name,
+                                          size_t bytes)
+{
+    char wanted[SCHEMA_NAME_MAX + 2], known[SCHEMA_NAME_MAX + 2];
+    const struct schema_field *best = NULL;
+    uint32_t least = UINT32_MAX;
+
+    assert(message->children > 0);
+    plain_name(wanted, name, bytes);
+    for (unsigned i = 0; i < message->children; i++) {
+        const struct schema_field *f = message->child[i];
+        const uint32_t distance = name_distance(wanted, plain_name(known, f->name, f->name_bytes));
+
+        if (best == NULL || distance < least) {
+            least = distance;
+            best = f;
+        }
+    }
+    return best;
+}
+
+static int by_word_number(const void *a, const void *b)
+{
+    const struct schema_word *x = a, *y = b;
+
+    return (x->number > y->number) - (x->number < y->number);
+}
+
+const char *schema_word_name(const struct schema_field *f, int32_t number)
+{
+    const struct schema_word wanted = { .number = number };
+    const struct schema_word *found =
+        (uint32_t)number < f->words && f->word[number].number == number
+            ? &f->word[number]
+            : bsearch(&wanted, f->word, f->words, sizeof wanted, by_word_number);
+
+    return found != NULL ? found->name : NULL;
+}
+
+const char *schema_path(char ret[SCHEMA_PATH_BYTES], const struct schema_field *f)
+{
+    const size_t at = f->parent != NULL ? strlen(schema_path(ret, f->parent)) : 0;
+
+    snprintf(ret + at, SCHEMA_PATH_BYTES - at, "%s%s", f->parent != NULL ? "." : "", f->name);
+    return ret;
+}
+
+/* --- making ----------------------------------------------------------------------------------- */
+
+const char *schema_keep(struct schema *s, const char *text, size_t bytes)
+{
+    char *to = s->text + s->text_bytes;
+
+    if (bytes >= sizeof s->text - s->text_bytes)
+        return NULL;
+    *(char *)mempcpy(to, text, bytes) = '\0';
+    s->text_bytes += (uint32_t)bytes + 1;
+    return to;
+}
+
+struct schema_field *schema_add(struct schema *s, const struct schema_field *parent,
+                                const char *name, size_t bytes)
+{
+    const char *kept = s->fields <= SCHEMA_FIELDS_MAX ? schema_keep(s, name, bytes) : NULL;
+
+    if (kept == NULL)
+        return NULL;
+    s->field[s->fields] = (struct schema_field){ .name = kept, .former = "", .parent = parent };
+    return &s->field[s->fields++];
+}
+
+bool schema_add_word(struct schema *s, struct schema_field *f, const char *name, size_t bytes,
+                     int32_t number)
+{
+    const char *kept = s->words < SCHEMA_WORDS_MAX ? schema_keep(s, name, bytes) : NULL;
+
+    if (kept == NULL)
+        return false;
+    if (f->words == 0)
+        f->word = &s->word[s->words];
+    assert(f->word + f->words == &s->word[s->words]);
+    s->word[s->words++] = (struct schema_word){ kept, number };
+    f->words++;
+    return true;
+}
+
+struct schema *schema_make(uint32_t type, const char *name, const char *message)
+{
+    struct schema *s = malloc(sizeof *s);
+
+    if (s == NULL)
+        return NULL;
+    memset(s, 0, offsetof(struct schema, field));
+    s->type = type;
+    s->message = schema_keep(s, message, strnlen(message, SCHEMA_BYTES_MAX));
+    schema_add(s, NULL, name, strnlen(name, SCHEMA_BYTES_MAX));
+    s->field[0].kind = SCHEMA_MESSAGE;
+    s->field[0].label = SCHEMA_OPTIONAL;
+    return s;
+}
+
+/* Such a name needs no escapes in JSON or CSV, and a spreadsheet does not compute it. */
+static bool is_name(const char *name)
+{
+    static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
+    const size_t bytes = strspn(name, letters);
+
+    return name[bytes] == '\0' && bytes - 1 < SCHEMA_NAME_MAX && !isdigit((unsigned char)name[0]);
+}
+
+static bool is_map_entry(const struct schema_field *f)
+{
+    const unsigned no_keys = 1u << SCHEMA_DOUBLE | 1u << SCHEMA_FLOAT | 1u << SCHEMA_TIMESTAMP |
+                             1u << SCHEMA_MESSAGE | 1u << SCHEMA_BYTES | 1u << SCHEMA_ENUM;
+
+    return f->children == 2 && f->child[1]->number == 2 && f->child[0]->label == SCHEMA_PLAIN &&
+           f->child[1]->label == SCHEMA_PLAIN && (no_keys >> f->child[0]->kind & 1) == 0;
+}
+
+/* Returns what is wrong with a linked field, or NULL. */
+static const char *fault_of(const struct schema_field *f)
+{
+    const struct schema_field *parent = f->parent;
+    const bool is_message = f->kind == SCHEMA_MESSAGE || f->kind == SCHEMA_TIMESTAMP;
+
+    if (f->depth > SCHEMA_DEPTH_MAX)
+        return "is nested more than 8 deep";
+    if (f->kind == SCHEMA_MESSAGE && f->children == 0)
+        return "is a message without fields, which no column can hold";
+    if (f->number - 1 >= NUMBER_MAX ||
+        (f->place > 0 && parent->child[f->place - 1]->number == f->number))
+        return "has no number of its own";
+    if (schema_named(parent, f->name, f->name_bytes) != f)
+        return "has the name of another field";
+    for (uint32_t i = 0; i < f->words; i++)
+        if (!is_name(f->word[i].name) || (i > 0 && f->word[i - 1].number == f->word[i].number))
+            return "has an enum value whose name is longer than 64 bytes, or is not valid";
+    if (f->label > SCHEMA_MAP || (f->label == SCHEMA_MAP && !is_map_entry(f)) ||
+        (is_message && f->label == SCHEMA_PLAIN && parent->label != SCHEMA_MAP) ||
+        (f->oneof != 0 && f->label != SCHEMA_OPTIONAL) || parent->kind != SCHEMA_MESSAGE ||
+        (f->kind == SCHEMA_ENUM) != (f->words > 0) || f->id >> SCHEMA_ID_BITS != 0)
+        return "is no valid field";
+    return NULL;
+}
+
+static int by_parent_and_number(const void *a, const void *b)
+{
+    const struct schema_field *x = *(const struct schema_field *const *)a;
+    const struct schema_field *y = *(const struct schema_field *const *)b;
+
+    if (x->parent != y->parent)
+        return x->parent < y->parent ? -1 : 1;
+    return (x->number > y->number) - (x->number < y->number);
+}
+
+static void link_children(struct schema *s)
+{
+    for (uint32_t i = 1; i < s->fields; i++)
+        s->children[i - 1] = &s->field[i];
+    qsort(s->children, s->fields - 1, sizeof *s->children, by_parent_and_number);
+    for (uint32_t i = 0; i + 1 < s->fields; i++) {
+        struct schema_field *f = &s->field[s->children[i] - s->field];
+        struct schema_field *parent = &s->field[f->parent - s->field];
+
+        if (parent->children == 0)
+            parent->child = &s->children[i];
+        f->place = parent->children++;
+    }
+}
+
+int schema_finish(struct schema *s, char error[SCHEMA_ERROR_BYTES])
+{
+    char path[SCHEMA_PATH_BYTES];
+
+    for (struct schema_field *f = s->field; f < s->field + s->fields; f++) {
+        assert(f == s->field || (f->parent >= s->field && f->parent < f));
+        if (!is_name(f->name) || f->kind < SCHEMA_DOUBLE || f->kind >= SCHEMA_KINDS)
+            return text_refuse(error, SCHEMA_ERROR_BYTES,
+                               "%.80s needs a type, and a name of at most %u letters, digits and "
+                               "underscores",
+                               f->name, SCHEMA_NAME_MAX);
+        f->schema = s;
+        f->children = 0;
+        f->name_bytes = (uint8_t)strlen(f->name);
+        f->depth = f->parent != NULL ? f->parent->depth + (f->parent->depth < UINT8_MAX) : 0;
+        f->wire = kinds[f->kind].wire;
+        if (f->words > 0)
+            qsort(&s->word[f->word - s->word], f->words, sizeof *f->word, by_word_number);
+    }
+    link_children(s);
+    for (const struct schema_field *f = s->field + 1; f < s->field + s->fields; f++)
+        if (fault_of(f) != NULL)
+            return text_refuse(error, SCHEMA_ERROR_BYTES, "%.300s %s", schema_path(path, f),
+                               fault_of(f));
+    return 0;
+}

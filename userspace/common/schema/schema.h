@@ -1,0 +1,178 @@
+/*
+ * schema.h - the protobuf message of one of the users' event types, as a tree of fields
+ * (docs/design/schemas.md). The log has it as JSON:
+ *
+ *   {"revision": 2, "type": 64, "name": "execution", "message": "firm.Execution", "reading": 1,
+ *    "ids": 26, "id": 0, "fields": [FIELD, ...], "enums": [{"SIDE_UNKNOWN": 0, "BUY": 1}, ...]}
+ *
+ *   FIELD   [parent, number, "name", kind, label, id, oneof, is_removed, enum, "former names"]
+ *
+ * A parent is the place of an earlier field, from 1, or 0 for the message itself. An enum is a
+ * place in "enums", from 1. Zeros and "" at the end of a field are left out. A schema without
+ * fields is one that was deleted.
+ *
+ * Thread:  a finished schema never changes, so threads may share it.
+ * Memory:  one allocation, which free() takes. Only its used parts are touched.
+ */
+#ifndef SLUICE_SCHEMA_SCHEMA_H
+#define SLUICE_SCHEMA_SCHEMA_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define SCHEMA_BYTES_MAX   15000u /* as JSON */
+#define SCHEMA_FIELDS_MAX  256u   /* a nested message counts in each place where it is used */
+#define SCHEMA_DEPTH_MAX   8u     /* names in a path, after the type's */
+#define SCHEMA_NAME_MAX    64u
+#define SCHEMA_WORDS_MAX   4096u
+#define SCHEMA_PATH_BYTES  ((SCHEMA_DEPTH_MAX + 1) * (SCHEMA_NAME_MAX + 1))
+#define SCHEMA_ERROR_BYTES 400u
+#define SCHEMA_ID_BITS     20u /* a column's id is the type, and then so many bits */
+
+/* The numbers of descriptor.proto, except for SCHEMA_TIMESTAMP. They are stored. */
+enum schema_kind {
+    SCHEMA_DOUBLE = 1,
+    SCHEMA_FLOAT,
+    SCHEMA_INT64,
+    SCHEMA_UINT64,
+    SCHEMA_INT32,
+    SCHEMA_FIXED64,
+    SCHEMA_FIXED32,
+    SCHEMA_BOOL,
+    SCHEMA_STRING,
+    SCHEMA_TIMESTAMP,
+    SCHEMA_MESSAGE,
+    SCHEMA_BYTES,
+    SCHEMA_UINT32,
+    SCHEMA_ENUM,
+    SCHEMA_SFIXED32,
+    SCHEMA_SFIXED64,
+    SCHEMA_SINT32,
+    SCHEMA_SINT64,
+    SCHEMA_KINDS
+};
+
+enum schema_label {
+    SCHEMA_PLAIN,    /* if a body lacks the field, it has its default */
+    SCHEMA_OPTIONAL, /* it has no value then: `optional`, a message, or a member of a oneof */
+    SCHEMA_REPEATED,
+    SCHEMA_MAP, /* a repeated message, whose plain children are the key and the value */
+};
+
+/* A value of an enum. */
+struct schema_word {
+    const char *name;
+    int32_t number;
+};
+
+struct schema_field {
+    const char *name;
+    const char *former; /* its earlier names, with blanks between them; or "" */
+    const struct schema_field *parent;
+    const struct schema_word *word; /* of an enum, by their numbers */
+    uint32_t number, words;
+    /* Of its column, within the type. The next number is for a list's element, or for the
+     * nanoseconds of a time. A column whose type changes gets a new id, unless int becomes long. */
+    uint32_t id;
+    uint8_t kind, label;
+    uint8_t oneof;   /* from 1, within its message; 0: it is in none */
+    bool is_removed; /* from the .proto file. Stored events may still have it */
+
+    /* schema_finish() sets the rest. */
+    const struct schema *schema;
+    const struct schema_field *const *child; /* by their numbers */
+    uint16_t children, place;                /* place: among its parent's children */
+    uint8_t name_bytes, depth;
+    uint8_t wire; /* the wire type of one value */
+};
+
+struct schema {
+    const char *message; /* its full name */
+    uint32_t type;
+    uint32_t revision; /* counts its changes from 1, also across a deletion */
+    /* Counts the changes after which a known field has another value or another column. */
+    uint32_t reading;
+    uint32_t ids; /* the lowest id that no column has ever had */
+    uint32_t fields, words, text_bytes;
+    /* The first one is the message, with the type's name. A parent is before its children. */
+    struct schema_field field[1 + SCHEMA_FIELDS_MAX];
+    const struct schema_field *children[SCHEMA_FIELDS_MAX];
+    struct schema_word word[SCHEMA_WORDS_MAX];
+    char text[4 * SCHEMA_BYTES_MAX];
+};
+
+static inline const char *schema_name(const struct schema *s) { return s->field[0].name; }
+static inline bool schema_is_deleted(const struct schema *s) { return s->fields == 1; }
+static inline bool schema_is_list(const struct schema_field *f)
+{
+    return f->label >= SCHEMA_REPEATED;
+}
+
+/* Its field id in Parquet and Iceberg. */
+static inline int32_t schema_column_id(const struct schema_field *f)
+{
+    return (int32_t)(f->schema->type << SCHEMA_ID_BITS | f->id);
+}
+
+/* As in a .proto file: "sint64". */
+const char *schema_kind_name(enum schema_kind kind);
+
+/* --- finding fields --------------------------------------------------------------------------- */
+
+/* The child with this number, or NULL. */
+static inline const struct schema_field *schema_numbered(const struct schema_field *message,
+                                                         uint32_t number)
+{
+    unsigned low = 0, high = message->children;
+
+    if (number - 1 < high && message->child[number - 1]->number == number)
+        return message->child[number - 1];
+    while (low < high) {
+        const unsigned middle = (low + high) / 2;
+
+        if (message->child[middle]->number == number)
+            return message->child[middle];
+        if (message->child[middle]->number < number)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return NULL;
+}
+
+/* The child that has this name, or has had it; or NULL. */
+const struct schema_field *schema_named(const struct schema_field *message, const char *name,
+                                        size_t bytes);
+/* The same, but case and underscores make no difference if only one child is so alike. */
+const struct schema_field *schema_named_loosely(const struct schema_field *message,
+                                                const char *name, size_t bytes);
+/* The child whose name is most like this one. */
+const struct schema_field *schema_nearest(const struct schema_field *message, const char *name,
+                                          size_t bytes);
+/* The name of an enum's value, or NULL. */
+const char *schema_word_name(const struct schema_field *f, int32_t number);
+/* Writes "execution.fills.price", and returns ret. */
+const char *schema_path(char ret[SCHEMA_PATH_BYTES], const struct schema_field *f);
+
+/* --- making and storing ----------------------------------------------------------------------- */
+
+/* A schema without fields, or NULL without memory. */
+struct schema *schema_make(uint32_t type, const char *name, const char *message);
+/* Copies a text into the schema, with a NUL. Returns NULL if there is no room. */
+const char *schema_keep(struct schema *s, const char *text, size_t bytes);
+/* Appends a field with a copy of the name. Returns NULL if there is no room. */
+struct schema_field *schema_add(struct schema *s, const struct schema_field *parent,
+                                const char *name, size_t bytes);
+/* Appends a value to an enum; no other field may have got one since its first. False: no room. */
+bool schema_add_word(struct schema *s, struct schema_field *f, const char *name, size_t bytes,
+                     int32_t number);
+/* Checks the fields, and links them. Returns 0, or -EINVAL and a sentence that names a field. */
+int schema_finish(struct schema *s, char error[SCHEMA_ERROR_BYTES]);
+
+/* Reads and finishes a stored schema. Returns 0, -EINVAL with a sentence, or -ENOMEM. */
+int schema_read(struct schema **ret, const char *json, char error[SCHEMA_ERROR_BYTES]);
+/* Returns 0, -ENOMEM, or -EMSGSIZE if it has more than SCHEMA_BYTES_MAX. */
+int schema_write(char ret[SCHEMA_BYTES_MAX + 1], const struct schema *s);
+
+#endif

@@ -1,0 +1,40 @@
+/*
+ * schemas.h - the schemas that are in force. They are kept for the whole process, because a process
+ * belongs to one cluster, and every thread that checks, matches or prints events needs them.
+ *
+ * Thread:  any may read. One at a time publishes.
+ * Memory:  readers take no lock, so whatever was published stays until the process ends. A change
+ *          costs about 1 KiB, and the schema that it has changed.
+ */
+#ifndef SLUICE_SCHEMA_SCHEMAS_H
+#define SLUICE_SCHEMA_SCHEMAS_H
+
+#include "config/settings/settings.h"
+#include "schema/schema.h"
+
+struct schemas {
+    const struct schema *of[SETTINGS_TYPES]; /* by the number of the type; NULL: it has none */
+    const struct schemas *older;
+};
+
+/* Never NULL. An answer that has several steps keeps the result, so that its columns stay. */
+const struct schemas *schemas_now(void);
+
+/* The schema of a type by its number, or NULL. A built-in type causes no schemas_now(). */
+static inline const struct schema *schemas_of_type(uint64_t type)
+{
+    return type >= SETTINGS_CUSTOM_MIN && type < SETTINGS_TYPES ? schemas_now()->of[type] : NULL;
+}
+
+/* The schema of the type with this name, or NULL. */
+const struct schema *schemas_named(const struct schemas *all, const char *name, size_t bytes);
+
+/* Puts the stored schemas of a list in force, in place of all others. The list has pairs of texts,
+ * each with its NUL: a type's number, and its schema. Returns 0, -ENOMEM or -EINVAL, and after an
+ * error nothing has changed. */
+int schemas_publish(const char *list, size_t bytes);
+
+/* For a program that has to ask a node: schemas_now() first calls fetch(), which may publish. */
+void schemas_fetch_with(void (*fetch)(void));
+
+#endif
