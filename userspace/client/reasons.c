@@ -41,6 +41,7 @@ const char *sluice_reason_name(uint32_t reason)
         NAME(ARCHIVE_UNREADABLE),
         NAME(TRADES_UNCHECKED),
         NAME(WITHDRAWN),
+        NAME(BODY_INVALID),
         NAME(DUPLICATE),
     };
 #undef NAME

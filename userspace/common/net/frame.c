@@ -276,6 +276,15 @@ static int first_take(void *to, const uint8_t *data, uint32_t bytes)
     return members_get(to, members, COUNT(members), false, data, bytes);
 }
 
+static int detail_take(void *to, const uint8_t *data, uint32_t bytes)
+{
+    struct receipt_exception *e = to;
+
+    e->detail = (const char *)data;
+    e->detail_bytes = bytes;
+    return 0;
+}
+
 static int exception_get(struct receipt_exception *ret, struct wire w)
 {
     static const struct member members[] = {
@@ -283,6 +292,7 @@ static int exception_get(struct receipt_exception *ret, struct wire w)
         [sluice_v1_Exception_reason_tag] = NUMBER(receipt_exception, reason),
         [sluice_v1_Exception_first_tag] = BYTES(first_take),
         [sluice_v1_Exception_archived_tag] = NUMBER(receipt_exception, archived),
+        [sluice_v1_Exception_detail_tag] = BYTES(detail_take),
     };
     int e;
 
@@ -586,11 +596,16 @@ static bool exception_put(pb_ostream_t *s, const struct receipt_exception *e)
 
     if (first > 0)
         bytes += 1 + wire_varint_bytes(first) + first;
+    if (e->detail_bytes > 0)
+        bytes += 1 + wire_varint_bytes(e->detail_bytes) + e->detail_bytes;
     if (!pb_encode_tag(s, PB_WT_STRING, sluice_v1_Receipt_exceptions_tag) ||
         !pb_encode_varint(s, bytes) ||
         !put_number(s, sluice_v1_Exception_position_tag, e->position) ||
         !put_number(s, sluice_v1_Exception_reason_tag, reason) ||
         !put_number(s, sluice_v1_Exception_archived_tag, e->archived))
+        return false;
+    if (e->detail_bytes > 0 && (!pb_encode_tag(s, PB_WT_STRING, sluice_v1_Exception_detail_tag) ||
+                                !pb_encode_string(s, (const uint8_t *)e->detail, e->detail_bytes)))
         return false;
     return first == 0 || (pb_encode_tag(s, PB_WT_STRING, sluice_v1_Exception_first_tag) &&
                           pb_encode_varint(s, first) &&

@@ -93,8 +93,10 @@ struct receipt_exception {
     uint64_t first_index; /* both 0: there is no first */
     uint32_t first_slot;
     uint32_t position;
-    uint32_t reason;   /* enum Reason */
-    uint64_t archived; /* ARCHIVE_UNREADABLE: a record of the pack; else 0 */
+    uint32_t reason;    /* enum Reason */
+    uint64_t archived;  /* ARCHIVE_UNREADABLE: a record of the pack; else 0 */
+    const char *detail; /* borrowed, without a NUL, and not checked for UTF-8 */
+    uint32_t detail_bytes;
 };
 
 struct receipt_assigned {

@@ -171,6 +171,7 @@ const char *reason_name(unsigned reason)
         [sluice_v1_Reason_ARCHIVE_UNREADABLE] = "archive_unreadable",
         [sluice_v1_Reason_TRADES_UNCHECKED] = "trades_unchecked",
         [sluice_v1_Reason_WITHDRAWN] = "withdrawn",
+        [sluice_v1_Reason_BODY_INVALID] = "body_invalid",
     };
 
     if (reason == sluice_v1_Reason_DUPLICATE)
