@@ -5,12 +5,15 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/protobuf/event_bounds.h"
 #include "base/protobuf/short_text.h"
 #include "base/text.h"
 #include "event/event_envelope.h"
 #include "event/event_member.h"
+#include "event/event_message.h"
+#include "proto/event.pb.h"
 
 /* A control character takes six bytes, and an event has at most 60,000. Only levels and short
  * members grow more than that: a level of 6 bytes becomes 59 at most. rawBase64 has
@@ -155,13 +158,42 @@ static inline void put_member(struct out *o, struct event_view *v, unsigned memb
         put_value(o, value);
 }
 
+/* Writes the body by its schema. Returns whether that has told all of it. Defaults and names can
+ * make the text longer than any room, and such a body counts as one that does not fit. */
+static bool put_message(struct out *o, struct event_view *v)
+{
+    const struct body_node message = event_message(v, event_schema(v));
+    const size_t room = (size_t)(o->end - o->at);
+    const size_t limit =
+        EVENT_JSON_BYTES_MAX - MIN(8 * (size_t)v->event_bytes + 16384, EVENT_JSON_BYTES_MAX);
+    struct out own = { .at = o->at, .end = o->at + MIN(room, limit) };
+
+    if (message.field == NULL)
+        return false;
+    put_own_name(&own, message.field->name, &(bool){ false });
+    own.at = !own.is_full ? body_put_json(own.at, own.end, message, v->times_in_ms) : NULL;
+    if (own.at != NULL)
+        o->at = own.at;
+    else if (room < limit)
+        o->is_full = true;
+    else
+        v->whole = (struct body_check){ .fault = BODY_TOO_LARGE, .field = message.field };
+    return own.at != NULL && !v->whole.has_unknown;
+}
+
 static void put_flat(struct out *o, struct event_view *v)
 {
-    bool first = true;
+    const bool is_custom = v->detail == sluice_v1_Event_custom_tag;
+    bool first = true, hides_body = false;
 
     put(o, "{", 1);
     for (uint64_t left = event_possible_members(v); left != 0 && !o->is_full; left &= left - 1) {
         const unsigned m = (unsigned)__builtin_ctzll(left);
+
+        if (is_custom && event_member_at(m)->kind == KIND_BODY)
+            hides_body = put_message(o, v);
+        if (hides_body && event_member_is_body(event_member_at(m)))
+            continue;
         struct value value = event_value(v, m);
 
         if (value.kind == VALUE_NONE)

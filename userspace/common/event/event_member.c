@@ -20,6 +20,7 @@
 #include "base/text.h"
 #include "base/utf8.h"
 #include "event/event_member.h"
+#include "event/event_message.h"
 #include "event/event_private.h"
 
 #define TOP(field)         .top = sluice_v1_Event_##field##_tag
@@ -54,6 +55,8 @@ static const struct member members[] = {
     { MEMBER("envelope", ENVELOPE), TOP(extra) },
     { MEMBER("timestampAssigned", TIME_ASSIGNED), TOP(extra) },
     { MEMBER("rawBase64", RAW_BASE64), TOP(type), .is_appended = true },
+    { MEMBER("schemaError", SCHEMA_ERROR), .custom = sluice_v1_Custom_body_tag,
+      .is_appended = true },
 };
 
 /* By their numbers in event.proto, and ended by NULL. */
@@ -284,6 +287,15 @@ static struct value body(struct event_view *v, const struct event_field *f, bool
     return base64 ? in_base64(v, f->data, f->number) : none();
 }
 
+static struct value schema_error(struct event_view *v)
+{
+    const struct schema *s = event_schema(v);
+    const bool had_misfit = v->has_misfit, fits = s == NULL || event_message(v, s).field != NULL;
+
+    v->has_misfit = had_misfit; /* this member has its value */
+    return fits ? none() : word(body_sentence(v->made, v->whole.fault, v->whole.field));
+}
+
 static bool score(struct event_view *v, const struct event_field *f, struct event_number *ret)
 {
     struct event_field in[sluice_v1_Risk_score_tag + 1];
@@ -312,8 +324,10 @@ static struct value type(struct event_view *v, uint64_t number)
                                                  : word(EXTRA_OTHER_NAME);
     if (v->type_name != NULL && number <= UINT32_MAX)
         own = v->type_name((unsigned)number);
-    if (own != NULL)
-        return word(own);
+    const struct schema *s = own == NULL ? schemas_of_type(number) : NULL;
+
+    if (own != NULL || s != NULL)
+        return word(own ?: schema_name(s));
     struct value digits = decimal(v, false, number, 0);
 
     digits.kind = VALUE_TEXT; /* a type is text always */
@@ -422,6 +436,8 @@ uint32_t event_member_fields(unsigned member)
                (m->kind == KIND_LATENCY ? EVENT_TOP_BIT(sluice_v1_Event_timestamp_ns_tag) : 0);
     if (m->top != 0)
         return EVENT_TOP_BIT(m->top);
+    if (m->custom == sluice_v1_Custom_body_tag)
+        return EVENT_BODY_FIELDS;
     return detail_fields(m, sluice_v1_Event_trade_tag, m->trade) |
            detail_fields(m, sluice_v1_Event_quote_tag, m->quote) |
            detail_fields(m, sluice_v1_Event_orderbook_tag, m->orderbook) |
@@ -511,6 +527,8 @@ struct value event_value(struct event_view *v, unsigned member)
         return bytes_value(v, m->kind, f);
     case KIND_RAW_BASE64:
         return event_has_own_fields(v) ? in_base64(v, v->event, event_sent_bytes(v)) : none();
+    case KIND_SCHEMA_ERROR:
+        return schema_error(v);
     case KIND_TYPE:
         return type(v, f->number);
     case KIND_TIME:

@@ -32,6 +32,8 @@ enum kind {
     KIND_ENVELOPE,
     KIND_IS_WHOLE, /* this flag and the next are left out when they are false */
     KIND_TIME_ASSIGNED,
+    KIND_SCHEMA_ERROR,
+    KIND_FIELD, /* of a schema, in a column: no member has it */
 };
 
 /* A member stands in Event, in the enrichment, or in the details that have a number for it. */
@@ -45,6 +47,11 @@ struct member {
 };
 
 const struct member *event_member_at(unsigned member);
+
+static inline bool event_member_is_body(const struct member *m)
+{
+    return m->kind == KIND_BODY || m->kind == KIND_BODY_BASE64;
+}
 
 /* A bit for each member that this event may have. The others need no call of event_value(). */
 uint64_t event_possible_members(const struct event_view *v);

@@ -132,7 +132,8 @@ int event_view_init(struct event_view *v, const void *event, size_t event_bytes,
     v->event_bytes = (uint32_t)event_bytes;
     v->detail = 0;
     v->detail_is_read = v->enrichment_is_read = v->extra_is_read = v->is_bad = false;
-    v->times_in_ms = v->has_skipped = false;
+    v->times_in_ms = v->has_skipped = v->has_misfit = false;
+    v->checked_by = v->split_by = NULL;
     v->type_name = type_name;
     if (!message_read(v->top, EVENT_TOP_FIELDS, event, event_bytes, &v->has_skipped))
         return -EBADMSG;

@@ -6,7 +6,7 @@
  * for them one by one, so both mean the same.
  *
  * Thread:  one view, one thread.
- * Memory:  the caller's, 87 KiB, most of it touched only for a long text; borrows the event.
+ * Memory:  the caller's, 91 KiB, most of it touched only for a long text; borrows the event.
  * Errors:  -EBADMSG: the bytes are no Event.
  */
 #ifndef SLUICE_EVENT_EVENT_VIEW_H
@@ -19,6 +19,7 @@
 #include "base/protobuf/event_extra.h"
 #include "base/protobuf/wire.h"
 #include "base/value.h"
+#include "schema/body.h"
 
 #define EVENT_MADE_BYTES_MAX (86u << 10) /* the longest event in base64 */
 
@@ -44,6 +45,11 @@ struct event_view {
     struct event_field in[EVENT_DETAIL_FIELDS];     /* of the detail */
     struct event_field by[EVENT_ENRICHMENT_FIELDS]; /* of the enrichment */
     struct event_extra extra;
+    /* For event_message.h. The schemas say what `whole` and `cell` are of; NULL: they are not set. */
+    bool has_misfit; /* a field was wanted that does not fit its schema */
+    const struct schema *checked_by, *split_by;
+    struct body_check whole;
+    struct body_cell cell[SCHEMA_FIELDS_MAX];
     char made[EVENT_MADE_BYTES_MAX]; /* the text of the last value, where one was made */
 };
 

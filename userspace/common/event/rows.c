@@ -10,6 +10,7 @@
 #include "event/bar_columns.h"
 #include "event/event_json.h"
 #include "event/event_member.h"
+#include "event/event_message.h"
 #include "event/rows_cell.h"
 #include "proto/event.pb.h"
 
@@ -190,8 +191,74 @@ static bool is_empty_body(const struct event_view *view, unsigned member)
            strcmp(event_member_name(member), "body") == 0;
 }
 
+/* A message, a list or a map is JSON. */
+static void csv_node(struct rows *r, struct event_view *view, struct body_node n)
+{
+    const struct value v = body_value(n, view->times_in_ms, view->made);
+    struct buffer json = { 0 };
+
+    if (v.kind == VALUE_LIST || v.kind == VALUE_OBJECT) {
+        body_append_json(&json, n, view->times_in_ms);
+        add_text(r, json.at, json.bytes);
+        r->out->failed |= json.failed;
+        buffer_fini(&json);
+    } else if (v.kind != VALUE_NONE) {
+        char *to = buffer_room(r->out, ROWS_ESCAPE_BYTES * v.bytes + ROWS_CELL_BYTES);
+
+        if (to != NULL)
+            r->out->bytes += (size_t)(rows_put_value(to, r, v) - to);
+    }
+}
+
+/* The whole CSV has a column for each of these. */
+static bool is_flat_column(const struct schema_field *f)
+{
+    for (const struct schema_field *in = f->parent; in != NULL; in = in->parent)
+        if (schema_is_list(in))
+            return false;
+    return f->kind != SCHEMA_MESSAGE || schema_is_list(f);
+}
+
+/* The schema that has the event's message in the whole CSV, or NULL. */
+static const struct schema *whole_schema(const struct rows *r, struct event_view *view)
+{
+    const uint64_t type = view->top[sluice_v1_Event_type_tag].number;
+    const struct schema *s = type < SETTINGS_TYPES ? r->columns.whole.of[type] : NULL;
+
+    return s != NULL && event_message(view, s).field != NULL ? s : NULL;
+}
+
+static void csv_messages(struct rows *r, struct event_view *view)
+{
+    const struct schema *own = whole_schema(r, view);
+
+    for (unsigned type = SETTINGS_CUSTOM_MIN; type < SETTINGS_TYPES; type++) {
+        const struct schema *s = r->columns.whole.of[type];
+
+        for (uint32_t i = 1; s != NULL && i < s->fields; i++) {
+            if (!is_flat_column(&s->field[i]))
+                continue;
+            add_char(r, ',');
+            if (s == own)
+                csv_node(r, view, event_message_field(view, &s->field[i]));
+        }
+    }
+}
+
 static bool has_text_that_looks_guarded(const struct rows *r, struct event_view *view)
 {
+    const struct schema *s = whole_schema(r, view);
+
+    for (uint32_t i = 1; s != NULL && i < s->fields; i++) {
+        const struct schema_field *f = &s->field[i];
+        const struct body_node n =
+            f->kind == SCHEMA_STRING && schema_is_scalar(f) && is_flat_column(f)
+                ? event_message_field(view, f)
+                : (struct body_node){ 0 };
+
+        if (n.cell.data != NULL && formula_has_guard((const char *)n.cell.data, n.cell.number))
+            return true;
+    }
     for (unsigned i = 0; i < r->columns.n; i++) {
         if (r->columns.at[i] == VERBATIM || event_member_kind(r->columns.at[i]) != VALUE_TEXT)
             continue;
@@ -231,6 +298,8 @@ static int csv_cell(struct rows *r, struct event_view *view, unsigned member)
 static int csv_event(struct rows *r, struct event_view views[2])
 {
     const uint64_t possible = r->is_whole ? event_possible_members(&views[0]) : UINT64_MAX;
+    const bool hides_body =
+        r->has_messages && whole_schema(r, &views[0]) != NULL && !views[0].whole.has_unknown;
     const size_t begin = r->out->bytes;
     int e = 0;
 
@@ -239,9 +308,15 @@ static int csv_event(struct rows *r, struct event_view views[2])
 
         if (i > 0)
             add_char(r, ',');
-        if (member == VERBATIM || (possible >> member & 1) != 0)
+        if (r->columns.field[i] != NULL)
+            csv_node(r, &views[0], event_message_field(&views[0], r->columns.field[i]));
+        else if (member == VERBATIM ||
+                 ((possible >> member & 1) != 0 &&
+                  !(hides_body && event_member_is_body(event_member_at(member)))))
             e = csv_cell(r, &views[r->columns.at[i] / ROWS_OF_QUOTE], member);
     }
+    if (r->has_messages)
+        csv_messages(r, &views[0]);
     if (r->out->bytes == begin)
         buffer_put_text(r->out, "\"\"");
     return e;
@@ -261,6 +336,16 @@ static int json_chosen(struct rows *r, struct event_view views[2])
             return -ENOMEM;
         *to = ',';
         to = rows_put_key(to + !is_first, &r->key[i]);
+        if (r->columns.field[i] != NULL) {
+            const struct body_node node = event_message_field(&views[0], r->columns.field[i]);
+
+            if (node.field == NULL)
+                continue;
+            r->out->bytes = (size_t)(to - r->out->at);
+            body_append_json(r->out, node, views[0].times_in_ms);
+            is_first = false;
+            continue;
+        }
         const ssize_t n = event_member_put(to, EVENT_JSON_BYTES_MAX, &views[at / ROWS_OF_QUOTE],
                                            at % ROWS_OF_QUOTE);
 
@@ -303,7 +388,16 @@ int rows_event(struct rows *r, const void *event, size_t event_bytes, const void
     e = !rows_are_json(r) ? csv_event(r, views)
         : r->is_whole     ? json_whole(r, &views[0])
                           : json_chosen(r, views);
+    r->misfits += !r->is_whole && views[0].has_misfit;
     return end_row(r, begin, e);
+}
+
+uint32_t rows_fields_of(const struct schema_field *f)
+{
+    if (f->parent == NULL)
+        return EVENT_BODY_FIELDS;
+    return EVENT_BODY_BIT(schema_top(f)->number) |
+           (schema_is_scalar(f) ? 0 : EVENT_DETAIL_BIT(sluice_v1_Custom_body_tag));
 }
 
 uint32_t rows_fields(const struct rows *r)
@@ -311,15 +405,18 @@ uint32_t rows_fields(const struct rows *r)
     uint32_t set = r->is_whole ? EVENT_ALL_FIELDS | EVENT_ENRICHMENT : 0;
 
     for (unsigned i = 0; !r->is_whole && i < r->columns.n; i++)
-        set |= event_member_fields(r->columns.at[i] % ROWS_OF_QUOTE);
+        set |= r->columns.field[i] != NULL ? rows_fields_of(r->columns.field[i])
+                                           : event_member_fields(r->columns.at[i] % ROWS_OF_QUOTE);
     return set;
 }
 
 /* --- counts ----------------------------------------------------------------------------------- */
 
-const char *rows_group_name(sluice_v1_QueryRequest_What what)
+const char *rows_group_name(const sluice_v1_QueryRequest *r)
 {
-    switch (what) {
+    switch (r->what) {
+    case sluice_v1_QueryRequest_What_BY_FIELD:
+        return r->group_field;
     case sluice_v1_QueryRequest_What_BY_TYPE:
         return "type";
     case sluice_v1_QueryRequest_What_BY_SYMBOL:
@@ -410,14 +507,15 @@ static void add_column(struct rows_columns *columns, unsigned at, const char *na
     columns->name[columns->n++] = name;
 }
 
-static void list_all_members(struct rows_columns *ret)
+static void list_all_members(struct rows_columns *ret, bool has_messages)
 {
     assert(event_members() <= VERBATIM);
     for (enum group group = GROUP_PLAIN; group <= GROUP_APPENDED; group++) {
         if (group == GROUP_EXTRA)
             add_column(ret, VERBATIM, "verbatim");
         for (unsigned i = 0; i < event_members(); i++)
-            if (group_of(i) == group)
+            if (group_of(i) == group &&
+                (has_messages || event_member_at(i)->kind != KIND_SCHEMA_ERROR))
                 add_column(ret, i, event_member_name(i));
     }
 }
@@ -431,10 +529,12 @@ void rows_init(struct rows *r, struct buffer *out, enum rows_format format,
                         .is_whole = columns->n == 0,
                         .columns = *columns };
     assert(!is_array || rows_are_json(r));
+    for (unsigned type = 0; r->is_whole && !rows_are_json(r) && type < SETTINGS_TYPES; type++)
+        r->has_messages |= columns->whole.of[type] != NULL;
     if (r->is_whole && !rows_are_json(r))
-        list_all_members(&r->columns);
+        list_all_members(&r->columns, r->has_messages);
     for (unsigned i = 0; i < columns->n; i++) {
-        assert(strlen(columns->name[i]) < ROWS_NAME_BYTES);
+        assert(strlen(columns->name[i]) < ROWS_PATH_BYTES);
         r->key[i].bytes =
             (unsigned)snprintf(r->key[i].text, sizeof r->key[i].text, "\"%s\":", columns->name[i]);
     }
@@ -442,9 +542,19 @@ void rows_init(struct rows *r, struct buffer *out, enum rows_format format,
 
 int rows_head(struct rows *r)
 {
-    for (unsigned i = 0; !rows_are_json(r) && i < r->columns.n; i++) {
-        buffer_put_text(r->out, r->columns.name[i]);
-        add_char(r, i + 1 < r->columns.n ? ',' : '\n');
+    char path[SCHEMA_PATH_BYTES];
+
+    if (rows_are_json(r))
+        return 0;
+    for (unsigned i = 0; i < r->columns.n; i++)
+        buffer_print(r->out, "%s%s", i > 0 ? "," : "", r->columns.name[i]);
+    for (unsigned type = 0; r->has_messages && type < SETTINGS_TYPES; type++) {
+        const struct schema *s = r->columns.whole.of[type];
+
+        for (uint32_t i = 1; s != NULL && i < s->fields; i++)
+            if (is_flat_column(&s->field[i]))
+                buffer_print(r->out, ",%s", schema_path(path, &s->field[i]));
     }
+    add_char(r, '\n');
     return r->out->failed ? -ENOMEM : 0;
 }

@@ -17,10 +17,12 @@
 #include "event/bar_out.h"
 #include "event/time_form.h"
 #include "proto/admin.pb.h"
+#include "schema/schemas.h"
 
 #define ROWS_GROUP_BYTES 40u
 #define ROWS_COLUMNS_MAX 96u
-#define ROWS_NAME_BYTES  48u
+#define ROWS_NAME_BYTES  48u /* of all but a schema's fields */
+#define ROWS_PATH_BYTES  200u
 #define ROWS_OF_QUOTE    128u /* added to a member's number: it is that of a trade's quote */
 
 /* The last two are JSON with the events in another shape: see event_json.h. */
@@ -34,12 +36,17 @@ struct rows_columns {
     unsigned n;
     uint8_t at[ROWS_COLUMNS_MAX];
     const char *name[ROWS_COLUMNS_MAX];
+    const struct schema_field
+        *field[ROWS_COLUMNS_MAX]; /* if not NULL, it stands in place of `at` */
+    /* If the user has chosen no columns: those of these schemas follow. A row's message is in them,
+     * and not in `body`. */
+    struct schemas whole;
     enum time_form times; /* of all columns that have times */
 };
 
-/* A column's name as JSON has it before a value. The text is copied 16 bytes at a time. */
+/* A column's name as JSON has it before a value. A short text is copied as 16 bytes. */
 struct rows_key {
-    char text[ROWS_NAME_BYTES + 16];
+    char text[ROWS_PATH_BYTES + 4];
     unsigned bytes;
 };
 
@@ -48,15 +55,18 @@ struct rows {
     enum rows_format format;
     bool is_array; /* each row but the first begins with a comma */
     bool has_rows;
-    bool is_whole; /* no columns were chosen, so events have all members */
+    bool is_whole;     /* no columns were chosen, so events have all members */
+    bool has_messages; /* it is a whole CSV, and columns.whole has a schema */
+    uint64_t misfits;  /* rows with a chosen field that does not fit its schema */
     struct rows_columns columns;
     struct rows_key key[ROWS_COLUMNS_MAX];
 };
 
 static inline bool rows_are_counts(const sluice_v1_QueryRequest *r)
 {
-    return r->what >= sluice_v1_QueryRequest_What_COUNT &&
-           r->what <= sluice_v1_QueryRequest_What_BY_MINUTE;
+    return (r->what >= sluice_v1_QueryRequest_What_COUNT &&
+            r->what <= sluice_v1_QueryRequest_What_BY_MINUTE) ||
+           r->what == sluice_v1_QueryRequest_What_BY_FIELD;
 }
 
 /* Borrows the buffer and the names. Events may have no columns chosen, and then have all. */
@@ -75,13 +85,16 @@ int rows_count(struct rows *r, sluice_v1_QueryRequest_What what, const sluice_v1
                const char *(*type_name)(unsigned type));
 int rows_bar(struct rows *r, const sluice_v1_QueryRequest *request, const struct bar_out *bar);
 
+/* The set of event_vectors.h that a column of this field needs. Only a scalar can be had from
+ * vectors, so any other field also names Custom.body, which keeps those from coming. */
+uint32_t rows_fields_of(const struct schema_field *f);
 /* The fields that rows_event() reads, as a set of event_vectors.h. */
 uint32_t rows_fields(const struct rows *r);
 /* Writes the same as rows_event() for each row. Columns were chosen, and need no enrichment. */
 int rows_vectors(struct rows *r, const struct event_vectors *events);
 
 /* What the counts are grouped by: "symbol"; NULL: by nothing. */
-const char *rows_group_name(sluice_v1_QueryRequest_What what);
+const char *rows_group_name(const sluice_v1_QueryRequest *r);
 /* The name of one group. Returns ret, or a part of count. */
 const char *rows_group(char ret[ROWS_GROUP_BYTES], sluice_v1_QueryRequest_What what,
                        const sluice_v1_QueryCount *count, enum time_form times,

@@ -25,7 +25,7 @@ static inline char *rows_put_key(char *to, const struct rows_key *key)
 
     memcpy(to, key->text, 16);
     if (bytes > 16)
-        memcpy(to, key->text, sizeof key->text);
+        memcpy(to, key->text, bytes);
     return to + bytes;
 }
 
@@ -41,5 +41,13 @@ static inline char *rows_put_separator(char *to, struct rows *r)
 
 /* Writes untrusted text. ROWS_CSV makes a spreadsheet show it, and not compute it. */
 char *rows_put_text(char *to, const struct rows *r, const char *text, size_t bytes);
+
+/* Writes a scalar of a schema. In CSV, an empty text has quotes, since it is a value. */
+static inline char *rows_put_value(char *to, const struct rows *r, struct value v)
+{
+    if (v.kind != VALUE_TEXT)
+        return mempcpy(to, v.text, v.bytes);
+    return v.bytes > 0 ? rows_put_text(to, r, v.text, v.bytes) : stpcpy(to, "\"\"");
+}
 
 #endif

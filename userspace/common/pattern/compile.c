@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/format_rest.h"
+#include "base/protobuf/event_vectors.h"
 #include "base/text.h"
 #include "pattern/pattern_private.h"
 
@@ -216,11 +217,46 @@ static bool object_asks_for(const struct pattern_object *o, int member)
     return false;
 }
 
+/* Gives each field that has conditions, until each() returns false. Returns whether it gave all. */
+static bool leaves_give(const struct pattern_object *o,
+                        bool (*each)(const struct pattern_field *f, void *arg), void *arg)
+{
+    for (const struct pattern_field *f = o->fields; f != NULL; f = f->next)
+        if (f->object != NULL ? !leaves_give(f->object, each, arg) : !each(f, arg))
+            return false;
+    for (const struct pattern_either *e = o->eithers; e != NULL; e = e->next)
+        for (const struct pattern_alternative *a = e->alternatives; a != NULL; a = a->next)
+            if (!leaves_give(&a->object, each, arg))
+                return false;
+    return true;
+}
+
+static bool add_body_bit(const struct pattern_field *f, void *fields)
+{
+    if (f->of_schema != NULL)
+        *(uint32_t *)fields |= EVENT_BODY_BIT(schema_top(f->of_schema)->number);
+    return true;
+}
+
+static bool is_not_in(const struct pattern_field *f, void *top)
+{
+    const struct schema_field *wanted = top;
+
+    return f->of_schema == NULL || f->of_schema->schema->type != wanted->schema->type ||
+           schema_top(f->of_schema)->number != wanted->number;
+}
+
+bool pattern_reads_field(const struct pattern *p, const struct schema_field *top)
+{
+    return !leaves_give(&p->top, is_not_in, (void *)top);
+}
+
 uint32_t pattern_fields(const struct pattern *p)
 {
     uint32_t fields = p->is_of_envelope ? UINT32_MAX : 0;
 
     assert(p->of == PATTERN_OF_EVENTS);
+    leaves_give(&p->top, add_body_bit, &fields);
     for (unsigned member = 0; member < event_members(); member++)
         fields |= object_asks_for(&p->top, (int)member) ? event_member_fields(member) : 0;
     return fields;
@@ -228,7 +264,8 @@ uint32_t pattern_fields(const struct pattern *p)
 
 struct numbers_wanted {
     int member;
-    bool (*each)(void *arg, const struct decimal *number);
+    const struct schema_field *field;
+    bool (*each)(void *arg, struct value number);
     void *arg;
 };
 
@@ -240,31 +277,28 @@ static bool conditions_give_numbers(const struct condition *c, const struct numb
         if (c->kind == CONDITION_BUT && !conditions_give_numbers(c->but, w))
             return false;
         if ((c->kind == CONDITION_NUMBER || (is_range && c->range.has_low)) &&
-            !w->each(w->arg, &c->range.low))
+            !w->each(w->arg, c->value))
             return false;
-        if (is_range && c->range.has_high && !w->each(w->arg, &c->range.high))
+        if (is_range && c->range.has_high && !w->each(w->arg, c->range.high_value))
             return false;
     }
     return true;
 }
 
-static bool object_gives_numbers(const struct pattern_object *o, const struct numbers_wanted *w)
+static bool field_gives_numbers(const struct pattern_field *f, void *wanted)
 {
-    for (const struct pattern_field *f = o->fields; f != NULL; f = f->next)
-        if (f->member == w->member && !conditions_give_numbers(f->conditions, w))
-            return false;
-    for (const struct pattern_either *e = o->eithers; e != NULL; e = e->next)
-        for (const struct pattern_alternative *a = e->alternatives; a != NULL; a = a->next)
-            if (!object_gives_numbers(&a->object, w))
-                return false;
-    return true;
+    const struct numbers_wanted *w = wanted;
+
+    return (w->field != NULL ? is_not_in(f, (void *)w->field) : f->member != w->member) ||
+           conditions_give_numbers(f->conditions, w);
 }
 
-bool pattern_numbers_of(const struct pattern *p, unsigned member,
-                        bool (*each)(void *arg, const struct decimal *number), void *arg)
+bool pattern_numbers_of(const struct pattern *p, unsigned member, const struct schema_field *field,
+                        bool (*each)(void *arg, struct value number), void *arg)
 {
     assert(p->of == PATTERN_OF_EVENTS && !p->is_of_envelope);
-    return object_gives_numbers(&p->top, &(struct numbers_wanted){ (int)member, each, arg });
+    return leaves_give(&p->top, field_gives_numbers,
+                       &(struct numbers_wanted){ (int)member, field, each, arg });
 }
 
 bool pattern_asks_for(const struct pattern *p, const char *member)

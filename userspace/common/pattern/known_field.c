@@ -3,6 +3,7 @@
  * there? A pattern that can take no event is a mistake, and its writer wants to know at once.
  */
 #include <ctype.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -51,6 +52,18 @@ static int unknown_member(const struct compiler *c, const struct pattern_field *
         if (strcmp(name, details[i]) == 0)
             return compile_fault(c, where, f,
                                  "events have these fields at the top, as in {\"price\": [187.5]}");
+    const struct schemas *all = schemas_now();
+
+    for (unsigned type = SETTINGS_CUSTOM_MIN; type < SETTINGS_TYPES; type++) {
+        const struct schema *s = all->of[type];
+
+        if (s != NULL && schema_named(s->field, name, strlen(name)) != NULL)
+            return compile_fault(c, where, f, "write this field as %s.%s", schema_name(s), name);
+        if (s != NULL && name_distance(name, schema_name(s)) <= 1)
+            return compile_fault(c, where, f,
+                                 "no such type has a schema; the nearest one is \"%s\"",
+                                 schema_name(s));
+    }
     return compile_fault(c, where, f, "events have no such field; the nearest one is \"%s\"",
                          nearest_member(name));
 }
@@ -178,6 +191,70 @@ static int level_check(const struct compiler *c, const struct pattern_field *f,
     return compile_fault(c, where, f, "a level has only price, size and orders");
 }
 
+/* --- the fields of schemas -------------------------------------------------------------------- */
+
+/* A value that the schema lacks is shown as its number, so a text of digits is possible, too. */
+static int enum_check(const struct compiler *c, const struct pattern_field *f,
+                      const struct json_node *where, const struct condition *k)
+{
+    const struct schema_field *of = f->of_schema;
+    const char *best = of->word->name;
+
+    for (; k != NULL; k = k->next) {
+        if (k->kind == CONDITION_BUT && enum_check(c, f, where, k->but) < 0)
+            return -EINVAL;
+        if (k->kind != CONDITION_TEXT)
+            continue;
+        const char *text = k->value.text;
+        const bool is_number = text[0] != '\0' && text[strspn(text, "-0123456789")] == '\0';
+        const char *named =
+            is_number ? schema_word_name(of, (int32_t)strtol(text, NULL, 10)) : NULL;
+
+        for (uint32_t i = 0; i < of->words; i++)
+            if (strcmp(text, best) != 0 &&
+                (strcmp(text, of->word[i].name) == 0 ||
+                 name_distance(text, of->word[i].name) < name_distance(text, best)))
+                best = of->word[i].name;
+        if (is_number ? named != NULL : strcmp(text, best) != 0)
+            return compile_fault(c, where, f,
+                                 "its enum has no such value; the nearest one is \"%s\"",
+                                 named ?: best);
+    }
+    return 0;
+}
+
+static enum value_kind kind_in_json(const struct schema_field *f)
+{
+    const bool is_text = f->wire == WIRE_LENGTH || f->kind == SCHEMA_ENUM;
+
+    return is_text ? VALUE_TEXT : f->kind == SCHEMA_BOOL ? VALUE_TRUE : VALUE_NUMBER;
+}
+
+static int schema_field_check(const struct compiler *c, struct pattern_field *f,
+                              const struct json_node *where)
+{
+    char error[SCHEMA_ERROR_BYTES];
+    int rc = schemas_find(schemas_now(), f->path, f->path_bytes,
+                          SCHEMAS_INTO_MAPS | SCHEMAS_INTO_LISTS, &f->of_schema, error);
+    const struct schema_field *of = f->of_schema;
+
+    if (rc < 0)
+        return rc == -ENOENT ? unknown_member(c, f, where)
+                             : compile_fault(c, where, f, "%s", error);
+    if (f->object != NULL) /* a key of a map may have points */
+        return of->kind == SCHEMA_MESSAGE || of->parent->label == SCHEMA_MAP
+                   ? 0
+                   : compile_fault(c, where, f, "this is a value, and has no fields");
+    if (of->kind == SCHEMA_MESSAGE)
+        return compile_fault(
+            c, where, f, "this is an object; write conditions for its members, as in %.*s.%s",
+            (int)f->path_bytes, f->path, of->label == SCHEMA_MAP ? "KEY" : of->child[0]->name);
+    rc = conditions_check(c, f, where, kind_in_json(of));
+    if (rc == 0 && of->kind == SCHEMA_TIMESTAMP)
+        rc = time_check(c, f, where);
+    return rc == 0 && of->kind == SCHEMA_ENUM ? enum_check(c, f, where, f->conditions) : rc;
+}
+
 /* --- the envelope ----------------------------------------------------------------------------- */
 
 enum { SEEN_ENVELOPE = 1, SEEN_FLAT = 2 };
@@ -199,7 +276,9 @@ static unsigned forms_seen(const struct json_tree *t, const struct json_node *ob
     JSON_EACH (m, t, object) {
         const size_t bytes = first_name_bytes(m->name, m->name_bytes);
         const int member = envelope_member_find(m->name, bytes);
-        const bool is_flat = event_member_find(m->name, bytes) >= 0;
+        const bool is_flat = event_member_find(m->name, bytes) >= 0 ||
+                             (member < 0 && m->name[0] != '$' &&
+                              schemas_named(schemas_now(), m->name, bytes) != NULL);
 
         if (strcmp(m->name, "$or") == 0) {
             JSON_EACH (alternative, t, m)
@@ -260,8 +339,10 @@ int known_field_check(const struct compiler *c, struct pattern_field *f,
     if (c->pattern->is_of_envelope)
         return envelope_check(c, f, where);
     f->member = event_member_find(f->path, top_bytes);
-    if (f->member < 0)
-        return unknown_member(c, f, where);
+    if (f->member < 0) {
+        f->member = -1;
+        return schema_field_check(c, f, where);
+    }
     kind = event_member_kind((unsigned)f->member);
     if (kind != VALUE_LIST && kind != VALUE_OBJECT)
         return scalar_check(c, f, where);

@@ -24,6 +24,8 @@ static bool field_may_match(const struct pattern_field *f, const char *type)
 
     if (f->object != NULL)
         return object_may_match(f->object, type);
+    if (f->of_schema != NULL)
+        return f->may_be_absent || strcmp(type, schema_name(f->of_schema->schema)) == 0;
     if (f->member < 0)
         return true;
     if (strcmp(event_member_name((unsigned)f->member), "type") != 0)

@@ -53,10 +53,13 @@ uint32_t pattern_fields(const struct pattern *p);
  * given to each(), which returns false to say no. For PATTERN_OF_EVENTS alone. */
 bool pattern_texts_of(const struct pattern *p, const char *member,
                       bool (*each)(void *arg, const char *text, size_t bytes), void *arg);
-/* Gives each number with which it compares this member of an event's top (event_view.h), until
- * each() returns false. Returns whether it has given all. For PATTERN_OF_EVENTS alone. */
-bool pattern_numbers_of(const struct pattern *p, unsigned member,
-                        bool (*each)(void *arg, const struct decimal *number), void *arg);
+/* Does a pattern for the flat form read this field of a schema's outer message? */
+bool pattern_reads_field(const struct pattern *p, const struct schema_field *top);
+/* Gives each number with which it compares this member of an event's top (event_view.h), or this
+ * field of an outer message if that is not NULL, until each() returns false. Returns whether it has
+ * given all. For PATTERN_OF_EVENTS alone. */
+bool pattern_numbers_of(const struct pattern *p, unsigned member, const struct schema_field *field,
+                        bool (*each)(void *arg, struct value number), void *arg);
 /* Has its top exactly one field, and no $or? */
 bool pattern_has_one_field(const struct pattern *p);
 

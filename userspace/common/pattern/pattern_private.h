@@ -17,6 +17,7 @@
 #include "base/json/json_tree.h"
 #include "pattern/condition.h"
 #include "pattern/pattern.h"
+#include "schema/schemas.h"
 
 struct pattern_field;
 struct pattern_either;
@@ -36,6 +37,9 @@ struct pattern_field {
     uint32_t depth; /* how many names the path has */
     int member;     /* of a stored event's top: its number (event_view.h) */
     int envelope; /* for the envelope: its member there. `member` is then that of `detail`, or -1 */
+    /* Of a flat pattern: what the path names in the schema that was in force. A match goes by the
+     * names, so that it follows the changes of the schema. */
+    const struct schema_field *of_schema;
     struct pattern_object *object;
     struct condition *conditions; /* when there is no object: one of them has to hold */
     bool may_be_absent;

@@ -288,8 +288,9 @@ struct set_test *set_test_make(struct pattern_set *s, const struct pattern_field
         return NULL;
     t->field = f;
     t->may_be_absent = f->may_be_absent;
-    /* A body or an event in base64 is too long for a key to keep it. */
+    /* A body or an event in base64 is too long for a key to keep it, and so may be a sentence. */
     if (f->object != NULL || f->envelope >= 0 ||
+        strcmp(event_member_name((unsigned)f->member), "schemaError") == 0 ||
         strcmp(event_member_name((unsigned)f->member), "bodyBase64") == 0 ||
         strcmp(event_member_name((unsigned)f->member), "rawBase64") == 0) {
         t->kind = TEST_FIELD;

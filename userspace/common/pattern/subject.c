@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "event/event_envelope.h"
+#include "event/event_message.h"
 
 static struct spot none(void) { return (struct spot){ .value.kind = VALUE_NONE, .member = -1 }; }
 
@@ -97,14 +98,42 @@ static struct spot event_member(const struct subject *s, const struct pattern_fi
                           .member = f->member };
 }
 
+static struct spot body_spot(const struct subject *s, struct body_node n)
+{
+    return (struct spot){ .value = body_value(n, false, s->event->made), .member = -1, .body = n };
+}
+
+/* The event's message, if its type has this name. Its fields are checked when they are read. */
+static struct spot message_spot(const struct subject *s, const char *name, uint32_t bytes)
+{
+    const struct schema *schema = event_schema(s->event);
+
+    if (schema == NULL || schema->field->name_bytes != bytes ||
+        memcmp(schema_name(schema), name, bytes) != 0)
+        return none();
+    return (struct spot){ .value.kind = VALUE_OBJECT, .member = -1, .body.field = schema->field };
+}
+
+static struct spot message_member(const struct subject *s, struct body_node in, const char *path,
+                                  uint32_t bytes, bool *ret_leads)
+{
+    if (in.field->parent != NULL)
+        return body_spot(s, body_member(in, path, bytes, ret_leads));
+    const struct schema_field *f = schema_named(in.field, path, bytes);
+
+    return f != NULL ? body_spot(s, event_message_field(s->event, f)) : none();
+}
+
 /* The top of the envelope, or the flat event as its `detail`. */
-static struct spot envelope_member(const struct subject *s, const struct pattern_field *f)
+static struct spot envelope_member(const struct subject *s, const struct pattern_field *f,
+                                   uint32_t from)
 {
     if (f->depth == 1)
         return (struct spot){ .value = envelope_value(s->event, (enum envelope_member)f->envelope),
                               .is_detail = f->envelope == ENVELOPE_DETAIL,
                               .member = -1 };
-    return f->member >= 0 ? event_member(s, f) : none();
+    return f->member >= 0 ? event_member(s, f)
+                          : message_spot(s, f->path + from, f->path_bytes - from);
 }
 
 struct spot subject_member(const struct subject *s, const struct spot *object,
@@ -117,14 +146,16 @@ struct spot subject_member(const struct subject *s, const struct spot *object,
     if (s->node != NULL)
         return tree_member(s, object, path, bytes, ret_leads);
     if (from == 0 && f->envelope < 0)
-        return event_member(s, f);
+        return f->member >= 0 ? event_member(s, f) : message_spot(s, path, bytes);
+    if (object->body.field != NULL)
+        return message_member(s, object->body, path, bytes, ret_leads);
     if (object->value.text != NULL)
         return slice_member(s, object, path, bytes, ret_leads);
     if (object->walk != NULL)
         return level_member(s, object, path, bytes);
     if (object->member >= 0)
         return attribute(s, object, path, bytes, ret_leads);
-    return envelope_member(s, f);
+    return envelope_member(s, f, from);
 }
 
 /* path is NULL once all of it is found. */
@@ -176,6 +207,28 @@ static bool slice_has_value(const struct subject *s, struct json_slice in, const
     return found;
 }
 
+/* The same in a message. The path is NULL once all of it is found. */
+static bool body_has_value(struct body_node n, const char *path, const char *end)
+{
+    struct body_node entry = { n.field, .is_entry = true };
+    struct body_walk w;
+    bool found = false;
+
+    if (n.field == NULL || body_is_null(n.field, n.cell))
+        return false;
+    if (n.field->label == SCHEMA_REPEATED && !n.is_entry) {
+        for (body_walk_init(&w, n.field, n.cell); !found && body_walk_next(&w, &entry.cell);)
+            found = body_has_value(entry, path, end);
+        return found;
+    }
+    if (path == NULL || n.field->kind != SCHEMA_MESSAGE)
+        return path == NULL && n.field->kind != SCHEMA_MESSAGE;
+    const size_t bytes = schema_step_bytes(n.field, path, end);
+
+    return body_has_value(body_member(n, path, bytes, &(bool){ false }),
+                          path + bytes < end ? path + bytes + 1 : NULL, end);
+}
+
 bool subject_has_value(const struct subject *s, const struct spot *spot, const char *path,
                        uint32_t bytes)
 {
@@ -185,6 +238,8 @@ bool subject_has_value(const struct subject *s, const struct spot *spot, const c
 
     if (s->node != NULL)
         return tree_has_value(s, spot->node, path, bytes);
+    if (spot->body.field != NULL)
+        return body_has_value(spot->body, path, path + bytes);
     if (spot->value.text != NULL)
         return slice_has_value(s, json_slice_of(spot->value), path, bytes);
     /* Only the levels of an order book are left. */
@@ -198,6 +253,8 @@ void subject_walk_init(const struct subject *s, const struct spot *list, struct 
 {
     if (s->node != NULL)
         ret->next = s->node[list->node].first;
+    else if (list->body.field != NULL)
+        body_walk_init(&ret->entries, list->body.field, list->body.cell);
     else if (list->value.text != NULL)
         ret->rest = json_slice_of(list->value);
     else
@@ -207,8 +264,13 @@ void subject_walk_init(const struct subject *s, const struct spot *list, struct 
 struct spot subject_next(const struct subject *s, const struct spot *list, struct subject_walk *w)
 {
     struct json_slice entry;
+    struct body_cell cell;
     uint32_t i;
 
+    if (list->body.field != NULL)
+        return body_walk_next(&w->entries, &cell)
+                   ? body_spot(s, (struct body_node){ list->body.field, cell, true })
+                   : none();
     if (s->node == NULL && list->value.text != NULL)
         return json_next(&w->rest, NULL, &entry) ? slice_spot(s, entry) : none();
     if (s->node == NULL)

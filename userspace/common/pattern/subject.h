@@ -22,6 +22,7 @@ struct spot {
     bool is_detail;                /* the producer's whole object in the envelope */
     int member;                    /* of the event; -1: its top */
     const struct event_walk *walk; /* at a level of that member */
+    struct body_node body;         /* in a message with a schema */
 };
 
 struct spot subject_top(const struct subject *s);
@@ -42,6 +43,7 @@ struct subject_walk {
     uint32_t next;
     struct json_slice rest;
     struct event_walk levels;
+    struct body_walk entries;
 };
 
 void subject_walk_init(const struct subject *s, const struct spot *list, struct subject_walk *ret);

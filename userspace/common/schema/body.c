@@ -88,11 +88,11 @@ bool body_split(struct body_check *c, const struct schema_field *message, struct
         }
         struct body_cell *to = &ret[f->place];
 
-        if (type != f->wire && (type != WIRE_LENGTH || !schema_is_list(f)))
-            return fail(c, BODY_WIRE_TYPE, f);
         if (schema_is_list(f)) {
             cell.data = to->data ?: from;
             cell.number = (uint64_t)(w.at - cell.data);
+        } else if (type != f->wire) {
+            return fail(c, BODY_WIRE_TYPE, f);
         } else if (to->data != NULL) {
             return fail(c, BODY_TWICE, f);
         } else if (f->oneof != 0 && has_other_member(f, ret)) {
@@ -162,7 +162,7 @@ static bool check_list(struct body_check *c, const struct schema_field *f, struc
         if (!check_value(c, f, entry))
             return false;
     if (w.packed.at == NULL)
-        return fail(c, BODY_MALFORMED, f);
+        return fail(c, BODY_WIRE_TYPE, f);
     if ((c->values += n) > BODY_VALUES_MAX)
         return fail(c, BODY_TOO_LARGE, f);
     return f->label != SCHEMA_MAP || n < 2 || !has_key_twice(f, list) || fail(c, BODY_KEY_TWICE, f);
@@ -233,17 +233,18 @@ static bool find_field(struct wire *w, uint32_t wanted, unsigned *ret_type, stru
     return false;
 }
 
-/* Packed numbers that break off leave packed.at NULL, for check_list(). */
+/* Another wire type, or packed numbers that break off, leave packed.at NULL for check_list(). */
 bool body_walk_next(struct body_walk *w, struct body_cell *ret)
 {
-    unsigned type;
+    unsigned type = WIRE_LENGTH;
 
-    while (wire_left(&w->packed) == 0) {
+    while (type == WIRE_LENGTH && wire_left(&w->packed) == 0) {
         if (!find_field(&w->left, w->field->number, &type, ret))
             return false;
         if (type == w->field->wire)
             return true;
-        w->packed = wire_of(*ret);
+        if (type == WIRE_LENGTH)
+            w->packed = wire_of(*ret);
     }
     if (take_value(&w->packed, w->field->wire, ret))
         return true;
@@ -260,6 +261,21 @@ struct body_cell body_child(const struct schema_field *child, struct body_cell m
     if (schema_is_list(child)) /* a walk passes over the other fields */
         return message;
     return find_field(&w, child->number, &type, &cell) ? cell : (struct body_cell){ 0 };
+}
+
+struct body_node body_field(struct body_check *c, const struct schema_field *f,
+                            struct body_cell of_top)
+{
+    struct body_node n = { f, of_top, false };
+
+    if (f->depth > 1) {
+        n = body_field(c, f->parent, of_top);
+        if (n.field != NULL)
+            n = (struct body_node){ f, body_child(f, n.cell), false };
+    } else if (!check_field(c, f, of_top)) {
+        n.field = NULL;
+    }
+    return n.field != NULL && !body_is_null(f, n.cell) ? n : (struct body_node){ 0 };
 }
 
 struct body_node body_member(struct body_node in, const char *name, size_t bytes, bool *ret_leads)

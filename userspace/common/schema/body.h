@@ -17,6 +17,7 @@
 #ifndef SLUICE_SCHEMA_BODY_H
 #define SLUICE_SCHEMA_BODY_H
 
+#include "base/output/buffer.h"
 #include "base/protobuf/wire.h"
 #include "base/value.h"
 #include "schema/schema.h"
@@ -134,6 +135,9 @@ void body_walk_init(struct body_walk *w, const struct schema_field *f, struct bo
 /* False at the end. A map's entry is a message with the key and the value. */
 bool body_walk_next(struct body_walk *w, struct body_cell *ret);
 
+/* Checks the cell of schema_top(f), and finds f in it. f is not inside a list or a map. */
+struct body_node body_field(struct body_check *c, const struct schema_field *f,
+                            struct body_cell of_top);
 /* One child of a checked message. */
 struct body_cell body_child(const struct schema_field *child, struct body_cell message);
 /* The field of a message with this name, or the value of a map with this key. *ret_leads: another
@@ -149,5 +153,7 @@ struct value body_value(struct body_node n, bool in_ms, char *made);
 
 /* Writes a node that has a value. Returns the end of its text, or NULL if that is past `end`. */
 char *body_put_json(char *to, const char *end, struct body_node n, bool in_ms);
+/* The same at the end of a buffer. */
+void body_append_json(struct buffer *to, struct body_node n, bool in_ms);
 
 #endif

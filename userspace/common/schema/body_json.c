@@ -200,3 +200,13 @@ char *body_put_json(char *to, const char *end, struct body_node n, bool in_ms)
     x.in_ms = in_ms;
     return put_node(&x, to, n);
 }
+
+void body_append_json(struct buffer *to, struct body_node n, bool in_ms)
+{
+    char *at, *end = NULL;
+
+    for (size_t room = 4096; end == NULL && (at = buffer_room(to, room)) != NULL; room *= 4)
+        end = body_put_json(at, at + room, n, in_ms);
+    if (end != NULL)
+        buffer_end_at(to, (uint8_t *)end);
+}

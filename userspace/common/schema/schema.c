@@ -126,6 +126,17 @@ const struct schema_field *schema_nearest(const struct schema_field *message, co
     return best;
 }
 
+size_t schema_name_bytes(const char *path, const char *end)
+{
+    return (size_t)(((const char *)memchr(path, '.', (size_t)(end - path)) ?: end) - path);
+}
+
+size_t schema_step_bytes(const struct schema_field *in, const char *path, const char *end)
+{
+    return in->label == SCHEMA_MAP && schema_is_scalar(in->child[1]) ? (size_t)(end - path)
+                                                                     : schema_name_bytes(path, end);
+}
+
 static int by_word_number(const void *a, const void *b)
 {
     const struct schema_word *x = a, *y = b;

@@ -109,6 +109,20 @@ static inline bool schema_is_list(const struct schema_field *f)
     return f->label >= SCHEMA_REPEATED;
 }
 
+/* The field of the outer message that f is, or is in. */
+static inline const struct schema_field *schema_top(const struct schema_field *f)
+{
+    while (f->depth > 1)
+        f = f->parent;
+    return f;
+}
+
+/* Has it one value, which is no message? */
+static inline bool schema_is_scalar(const struct schema_field *f)
+{
+    return f->kind != SCHEMA_MESSAGE && !schema_is_list(f);
+}
+
 /* Its field id in Parquet and Iceberg. */
 static inline int32_t schema_column_id(const struct schema_field *f)
 {
@@ -150,6 +164,10 @@ const struct schema_field *schema_named_loosely(const struct schema_field *messa
 /* The child whose name is most like this one. */
 const struct schema_field *schema_nearest(const struct schema_field *message, const char *name,
                                           size_t bytes);
+/* The length of the first name of a path. */
+size_t schema_name_bytes(const char *path, const char *end);
+/* The same inside a field. The key of a map of scalars is all the rest, with any points. */
+size_t schema_step_bytes(const struct schema_field *in, const char *path, const char *end);
 /* The name of an enum's value, or NULL. */
 const char *schema_word_name(const struct schema_field *f, int32_t number);
 /* Writes "execution.fills.price", and returns ret. */

@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text_fault.h"
+
 static const struct schemas none;
 static const struct schemas *_Atomic current = &none;
 static void (*fetch_first)(void);
@@ -35,6 +37,40 @@ const struct schema *schemas_named(const struct schemas *all, const char *name, 
             return s;
     }
     return NULL;
+}
+
+int schemas_find(const struct schemas *all, const char *path, size_t bytes, unsigned ways,
+                 const struct schema_field **ret, char error[SCHEMA_ERROR_BYTES])
+{
+    const char *const end = path + bytes;
+    size_t n = schema_name_bytes(path, end);
+    const struct schema *s = schemas_named(all, path, n);
+    char known[SCHEMA_PATH_BYTES];
+
+    if (s == NULL)
+        return -ENOENT;
+    const struct schema_field *f = s->field, *next;
+
+    for (; (path += n) < end; f = next) {
+        const unsigned needed = f->label == SCHEMA_MAP ? SCHEMAS_INTO_MAPS : SCHEMAS_INTO_LISTS;
+
+        n = schema_step_bytes(f, ++path, end);
+        if (f->kind != SCHEMA_MESSAGE)
+            return text_refuse(error, SCHEMA_ERROR_BYTES, "%.200s is a value, and has no fields",
+                               schema_path(known, f));
+        if (schema_is_list(f) && (ways & needed) == 0)
+            return text_refuse(error, SCHEMA_ERROR_BYTES, "%.200s is a %s, so name all of it",
+                               schema_path(known, f), f->label == SCHEMA_MAP ? "map" : "list");
+        next = f->label == SCHEMA_MAP          ? f->child[1]
+               : (ways & SCHEMAS_LOOSELY) != 0 ? schema_named_loosely(f, path, n)
+                                               : schema_named(f, path, n);
+        if (next == NULL)
+            return text_refuse(error, SCHEMA_ERROR_BYTES,
+                               "%.200s has no such field; the nearest one is \"%s\"",
+                               schema_path(known, f), schema_nearest(f, path, n)->name);
+    }
+    *ret = f;
+    return 0;
 }
 
 static int add_schema(struct schemas *to, const char *json)

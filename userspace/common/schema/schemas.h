@@ -29,6 +29,14 @@ static inline const struct schema *schemas_of_type(uint64_t type)
 /* The schema of the type with this name, or NULL. */
 const struct schema *schemas_named(const struct schemas *all, const char *name, size_t bytes);
 
+/* What a path may do. */
+enum { SCHEMAS_INTO_MAPS = 1, SCHEMAS_INTO_LISTS = 2, SCHEMAS_LOOSELY = 4 };
+
+/* Finds the field at a path like execution.leg.price. Returns 0, -ENOENT if no type with a schema
+ * has the first name, or -EINVAL and a sentence. */
+int schemas_find(const struct schemas *all, const char *path, size_t bytes, unsigned ways,
+                 const struct schema_field **ret, char error[SCHEMA_ERROR_BYTES]);
+
 /* Puts the stored schemas of a list in force, in place of all others. The list has pairs of texts,
  * each with its NUL: a type's number, and its schema. Returns 0, -ENOMEM or -EINVAL, and after an
  * error nothing has changed. */

@@ -18,6 +18,8 @@
 #include "cli/print/quick_decode.h"
 #include "import/event_form.h"
 #include "proto/event.pb.h"
+#include "schema/body.h"
+#include "schema/schemas.h"
 
 static int event_decode(sluice_v1_Event **ret, const uint8_t *event, size_t bytes)
 {
@@ -421,6 +423,31 @@ static void json_print(FILE *out, struct json_slice json)
     fwrite(text, 1, (size_t)(end - text), out);
 }
 
+/* Prints the body by its schema, or why it does not fit. Returns whether that has told all. */
+static bool message_print(FILE *out, const sluice_v1_Event *e)
+{
+    const struct schema *s =
+        e->which_detail == sluice_v1_Event_custom_tag ? schemas_of_type(e->type) : NULL;
+    const struct body_cell body = { e->detail.custom.body.size, e->detail.custom.body.bytes };
+    char sentence[BODY_SENTENCE_BYTES];
+    struct body_check check = { 0 };
+    struct buffer json = { 0 };
+
+    if (s == NULL)
+        return false;
+    putc(' ', out);
+    if (!body_check(&check, s->field, body)) {
+        fprintf(out, "(%s)", body_sentence(sentence, check.fault, check.field));
+        return false;
+    }
+    body_append_json(&json, (struct body_node){ s->field, body, false }, false);
+    fputs(buffer_text(&json), out);
+    const bool is_all = !json.failed && !check.has_unknown;
+
+    buffer_fini(&json);
+    return is_all;
+}
+
 int event_print_text(FILE *out, const uint8_t *event, size_t bytes)
 {
     return event_print_named(out, event, bytes, NULL);
@@ -461,7 +488,8 @@ static int line_print(FILE *out, const uint8_t *event, size_t bytes, const sluic
         putc('-', out);
     putc(' ', out);
     text_plain_print(out, e->symbol[0] ? e->symbol : "-", e->symbol[0] ? strlen(e->symbol) : 1);
-    detail_text(out, e);
+    if (!message_print(out, e))
+        detail_text(out, e);
     if (quote != NULL) {
         detail_text(out, quote);
         text_time_put(time, quote->timestamp_ns);

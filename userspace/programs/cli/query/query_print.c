@@ -142,7 +142,7 @@ int query_print_count(const struct query_options *o, const sluice_v1_QueryCount 
 
     if (o->export != NULL)
         return print_written(export_count(o->export, count, type_name));
-    if (rows_group_name(what) == NULL) {
+    if (rows_group_name(&o->request) == NULL) {
         printf("%" PRIu64 "\n", count->events);
         return printed();
     }

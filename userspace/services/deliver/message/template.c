@@ -8,10 +8,12 @@
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/distance.h"
 #include "base/utf8.h"
 #include "event/event_envelope.h"
+#include "event/event_message.h"
 
 #define ATTRIBUTE           "attributes."
 #define ATTRIBUTE_BYTES_MAX 32u
@@ -28,6 +30,7 @@ enum field {
     FIELD_ATTRIBUTE,
     FIELD_EXTRA,    /* a path into a member that is JSON */
     FIELD_ENVELOPE, /* a path into the envelope */
+    FIELD_MESSAGE,  /* a path that begins with a type that has a schema */
     FIELD_NONE,     /* the author's own text */
 };
 
@@ -84,7 +87,8 @@ static bool path_read(struct template_part *p, const char *at, size_t bytes)
 static int field_read(struct template_part *p, const struct yaml_node *n, const char *at,
                       const char *end, struct text_fault *f)
 {
-    char name[64];
+    char name[64], error[SCHEMA_ERROR_BYTES];
+    const struct schema_field *of_schema;
     int member;
 
     while (at < end && *at == ' ')
@@ -95,6 +99,15 @@ static int field_read(struct template_part *p, const struct yaml_node *n, const 
 
     if (strcspn(at, "\n\t{") >= bytes && path_read(p, at, bytes))
         return 0;
+    const bool is_own = event_member_find(at, schema_name_bytes(at, end)) >= 0;
+    const int e = !is_own && strcspn(at, "\n\t{") >= bytes
+                      ? schemas_find(schemas_now(), at, bytes, SCHEMAS_INTO_MAPS, &of_schema, error)
+                      : -ENOENT;
+
+    if (e != -ENOENT) {
+        *p = (struct template_part){ .field = FIELD_MESSAGE, .text = at, .bytes = bytes };
+        return e < 0 ? spec_fault(f, n, "{{%.*s}}: %s", (int)MIN(bytes, 80), at, error) : 0;
+    }
     if (bytes >= sizeof name || strcspn(at, "\n\t") < bytes)
         return spec_fault(f, n, "the name of a field must follow {{, like {{symbol}}");
     *(char *)mempcpy(name, at, bytes) = '\0';
@@ -399,6 +412,20 @@ static struct value path_value(const struct template_part *p, const struct templ
     return json_value(s, text);
 }
 
+/* A field that does not fit its schema fails the delivery, because a null would be a wrong value. */
+static struct value message_value(const struct template_part *p, const struct template_values *v)
+{
+    v->view->has_misfit = false;
+    const struct body_node node = event_message_at(v->view, p->text, p->bytes);
+    const struct value value = body_value(node, false, v->view->made);
+
+    v->view->is_bad |= v->view->has_misfit;
+    if (value.kind != VALUE_LIST && value.kind != VALUE_OBJECT)
+        return value;
+    body_append_json(v->scratch, node, false);
+    return text_of(value.kind, buffer_text(v->scratch));
+}
+
 /* Each value but VALUE_NONE has a text here, which is its JSON unless it is VALUE_TEXT. */
 static struct value value_of(const struct template_part *p, const struct template_values *v)
 {
@@ -423,6 +450,8 @@ static struct value value_of(const struct template_part *p, const struct templat
         return text_of(VALUE_OBJECT, buffer_text(v->scratch));
     case FIELD_ATTRIBUTE:
         return attribute_of(p, v->view);
+    case FIELD_MESSAGE:
+        return message_value(p, v);
     case FIELD_EXTRA:
     case FIELD_ENVELOPE:
         value = path_value(p, v);

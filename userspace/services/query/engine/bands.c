@@ -9,11 +9,12 @@
 #include "event/event_member.h"
 #include "proto/event.pb.h"
 
-static bool add_cuts(void *arg, const struct decimal *number)
+static bool add_cuts(void *arg, struct value text)
 {
+    const struct decimal number = decimal_read(text.text, text.bytes);
     struct banded *b = arg;
     bool is_exact;
-    const __int128 units = decimal_units(number, DECIMAL_SCALE_MAX, &is_exact);
+    const __int128 units = decimal_units(&number, DECIMAL_SCALE_MAX, &is_exact);
 
     if (b->cuts + 2u > BANDS_CUTS_MAX)
         return false;
@@ -45,7 +46,7 @@ void bands_init(struct bands *ret, const struct pattern *p, uint32_t fields, uin
         b->is_price = m->kind == KIND_PRICE;
         if (m->kind != KIND_COUNT)
             b->scale_field = (uint8_t)event_scale_field(detail, b->is_price);
-        if (!pattern_numbers_of(p, member, add_cuts, b)) {
+        if (!pattern_numbers_of(p, member, NULL, add_cuts, b)) {
             ret->fields = 0;
             return;
         }

@@ -15,12 +15,25 @@
 #define REFUSE(error, ...) text_refuse(error, EXPORT_ERROR_BYTES, __VA_ARGS__)
 
 _Static_assert(EVENT_COLUMNS_END <= ROWS_COLUMNS_MAX && ROWS_COLUMNS_MAX <= COLUMNS_MAX, "all fit");
+_Static_assert(SCHEMA_ERROR_BYTES <= EXPORT_ERROR_BYTES, "a sentence of a schema fits");
 
 static void add(struct rows_columns *list, unsigned at, const char *name)
 {
     assert(list->n < ROWS_COLUMNS_MAX);
     list->at[list->n] = (uint8_t)at;
+    list->field[list->n] = NULL;
     list->name[list->n++] = name;
+}
+
+static void add_field(struct rows_columns *list, const struct schema_field *f, const char *name)
+{
+    add(list, 0, name);
+    list->field[list->n - 1] = f;
+}
+
+static bool are_events(const sluice_v1_QueryRequest *r)
+{
+    return r->what != sluice_v1_QueryRequest_What_BARS && !rows_are_counts(r);
 }
 
 static bool is_of_quote(enum event_column id)
@@ -46,7 +59,8 @@ static void list_trade_with_quote(struct rows_columns *ret)
     add(ret, (unsigned)event_member_find("timestamp", strlen("timestamp")) + ROWS_OF_QUOTE,
         "quoteTime");
     for (unsigned i = raw; i < event_members(); i++) /* later columns move no released one */
-        add(ret, i, event_member_name(i));
+        if (event_member_is_of_type(i, "trade"))
+            add(ret, i, event_member_name(i));
 }
 
 static void list_all(struct rows_columns *ret, const sluice_v1_QueryRequest *r, bool is_text)
@@ -58,8 +72,8 @@ static void list_all(struct rows_columns *ret, const sluice_v1_QueryRequest *r, 
         for (unsigned i = 0, n = bar_columns(r, bar); i < n; i++)
             add(ret, i, bar[i]->name);
     } else if (rows_are_counts(r)) {
-        if (rows_group_name(r->what) != NULL)
-            add(ret, ROWS_COUNT_GROUP, rows_group_name(r->what));
+        if (rows_group_name(r) != NULL)
+            add(ret, ROWS_COUNT_GROUP, rows_group_name(r));
         add(ret, ROWS_COUNT_EVENTS, "events");
     } else if (is_text && has_quotes(r)) {
         list_trade_with_quote(ret);
@@ -102,13 +116,19 @@ static bool is_usual(enum event_column id, const sluice_v1_QueryRequest *r,
 static void choose_usual(struct rows_columns *ret, const sluice_v1_QueryRequest *r,
                          enum export_format format)
 {
-    const bool are_events = r->what != sluice_v1_QueryRequest_What_BARS && !rows_are_counts(r);
+    const bool has_all_types =
+        r->types_count == 0 && r->market == sluice_v1_QueryRequest_Market_NO_MARKET;
     struct rows_columns all;
 
     list_all(&all, r, false);
     for (unsigned i = 0; i < all.n; i++)
-        if (!are_events || (format != EXPORT_TEXT && is_usual(all.at[i], r, format)))
+        if (!are_events(r) || (format != EXPORT_TEXT && is_usual(all.at[i], r, format)))
             add(ret, all.at[i], all.name[i]);
+    if (are_events(r) && has_all_types)
+        ret->whole = *schemas_now();
+    for (pb_size_t i = 0; are_events(r) && i < r->types_count; i++)
+        if (r->types[i] < SETTINGS_TYPES)
+            ret->whole.of[r->types[i]] = schemas_of_type(r->types[i]);
 }
 
 /* --- by name ---------------------------------------------------------------------------------- */
@@ -160,6 +180,12 @@ static int refuse_unknown(const char *name, const char *like, const sluice_v1_Qu
 
     list_all(&others, r, !is_text);
     (void)nearest(&others, name, &distance);
+    const struct schemas *all = schemas_now();
+
+    for (unsigned type = SETTINGS_CUSTOM_MIN; are_events(r) && type < SETTINGS_TYPES; type++)
+        if (all->of[type] != NULL && schema_named_loosely(all->of[type]->field, name, strlen(name)))
+            return REFUSE(error, "there is no column '%s'; did you mean '%s.%s'?", name,
+                          schema_name(all->of[type]), name);
     if (distance == 0)
         return REFUSE(error, "only %s have the column '%s'",
                       is_text ? "Parquet and Arrow" : "JSON and CSV", name);
@@ -169,21 +195,32 @@ static int refuse_unknown(const char *name, const char *like, const sluice_v1_Qu
 static int choose(struct rows_columns *chosen, const char *name, sluice_v1_QueryRequest *r,
                   bool is_text, char error[EXPORT_ERROR_BYTES])
 {
-    static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
+    static const char letters[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.";
+    const struct schema_field *f = NULL;
     struct rows_columns all;
     uint32_t distance;
+    int e = -ENOENT;
     unsigned i;
 
-    if (name[0] == '\0' || strlen(name) >= ROWS_NAME_BYTES || name[strspn(name, letters)] != '\0')
+    if (name[0] == '\0' || strlen(name) >= ROWS_PATH_BYTES || name[strspn(name, letters)] != '\0')
         return REFUSE(error, "columns are names with commas between them, like time,symbol,price");
+    if (chosen->n == ROWS_COLUMNS_MAX)
+        return REFUSE(error, "at most %u columns can be named", ROWS_COLUMNS_MAX);
     r->bar_vwap |= r->what == sluice_v1_QueryRequest_What_BARS && strcasecmp(name, "vwap") == 0;
     list_all(&all, r, is_text);
     i = nearest(&all, name, &distance);
-    if (distance > 0)
-        return refuse_unknown(name, all.name[i], r, is_text, error);
-    if (memchr(chosen->at, all.at[i], chosen->n) != NULL)
-        return REFUSE(error, "the column '%s' is named twice", name);
-    add(chosen, all.at[i], name);
+    if (distance > 0 && are_events(r))
+        e = schemas_find(schemas_now(), name, strlen(name), SCHEMAS_LOOSELY, &f, error);
+    if (distance > 0 && e < 0)
+        return e == -ENOENT ? refuse_unknown(name, all.name[i], r, is_text, error) : e;
+    for (unsigned k = 0; k < chosen->n; k++)
+        if (chosen->field[k] == f && (f != NULL || chosen->at[k] == all.at[i]))
+            return REFUSE(error, "the column '%s' is named twice", name);
+    if (f != NULL)
+        add_field(chosen, f, name);
+    else
+        add(chosen, all.at[i], name);
     return 0;
 }
 
@@ -201,7 +238,7 @@ int export_columns_find(struct export_columns *ret, const struct export_options 
     char *rest = ret->names;
     int e = 0;
 
-    ret->chosen.n = 0;
+    ret->chosen = (struct rows_columns){ 0 };
     if (is_text && has_quotes(request) &&
         (options->text == ROWS_ENVELOPE || options->text == ROWS_ORIGINAL))
         return REFUSE(error, "trades with quotes have no other shape");
