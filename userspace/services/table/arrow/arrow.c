@@ -18,12 +18,13 @@
 #define ALIGN      16u /* of a decimal */
 #define VERSION_V5 4u
 #define NANOSECOND 3u
-#define NODES_MAX  (5 * COLUMNS_MAX)
 
+enum { PRECISION_SINGLE = 1, PRECISION_DOUBLE };
 enum { HEADER_SCHEMA = 1, HEADER_RECORD_BATCH = 3 };
 enum {
     TYPE_INT = 2,
-    TYPE_BINARY = 4,
+    TYPE_FLOATING_POINT,
+    TYPE_BINARY,
     TYPE_UTF8,
     TYPE_BOOL,
     TYPE_DECIMAL,
@@ -96,27 +97,40 @@ static size_t put_field(struct buffer *b, size_t from, const char *name, bool re
 static void put_column(struct buffer *b, size_t from, const struct column *c, unsigned decimals)
 {
     static const uint8_t types[] = {
-        [COLUMN_BOOL] = TYPE_BOOL,      [COLUMN_INT] = TYPE_INT,         [COLUMN_LONG] = TYPE_INT,
-        [COLUMN_TIME] = TYPE_TIMESTAMP, [COLUMN_DECIMAL] = TYPE_DECIMAL, [COLUMN_TEXT] = TYPE_UTF8,
-        [COLUMN_BINARY] = TYPE_BINARY,  [COLUMN_LIST] = TYPE_LIST,       [COLUMN_MAP] = TYPE_MAP,
+        [COLUMN_BOOL] = TYPE_BOOL,
+        [COLUMN_INT] = TYPE_INT,
+        [COLUMN_LONG] = TYPE_INT,
+        [COLUMN_TIME] = TYPE_TIMESTAMP,
+        [COLUMN_DECIMAL] = TYPE_DECIMAL,
+        [COLUMN_TEXT] = TYPE_UTF8,
+        [COLUMN_BINARY] = TYPE_BINARY,
+        [COLUMN_LIST] = TYPE_LIST,
+        [COLUMN_MAP] = TYPE_MAP,
+        [COLUMN_STRUCT] = TYPE_STRUCT,
+        [COLUMN_UNSIGNED] = TYPE_INT,
+        [COLUMN_FLOAT] = TYPE_FLOATING_POINT,
+        [COLUMN_DOUBLE] = TYPE_FLOATING_POINT,
     };
     const unsigned bits = 8 * column_width(c->type);
     size_t child;
-    size_t type = put_field(b, from, c->name, c->required, types[c->type], c->children > 0, &child);
+    size_t type = put_field(b, from, c->name, c->required, types[c->type],
+                            c->type == COLUMN_MAP ? 1 : c->children, &child);
 
+    assert(c->type != COLUMN_WHOLE);
     if (types[c->type] == TYPE_INT)
-        TABLE(b, type, bits, true);
+        TABLE(b, type, bits, c->type != COLUMN_UNSIGNED);
+    else if (types[c->type] == TYPE_FLOATING_POINT)
+        TABLE(b, type, c->type == COLUMN_FLOAT ? PRECISION_SINGLE : PRECISION_DOUBLE);
     else if (c->type == COLUMN_DECIMAL)
         TABLE(b, type, COLUMN_PRECISION, decimals, bits);
     else if (c->type == COLUMN_TIME)
         flatbuffer_string(b, flatbuffer_field(TABLE(b, type, NANOSECOND, 0), 1), "UTC");
     else
         flatbuffer_table(b, type, NULL, 0);
-    if (c->children == 0)
-        return;
-    type = put_field(b, child, c->type == COLUMN_LIST ? "element" : "entries", true, TYPE_STRUCT,
-                     c->children, &child);
-    flatbuffer_table(b, type, NULL, 0);
+    if (c->type == COLUMN_MAP) {
+        type = put_field(b, child, "entries", true, TYPE_STRUCT, c->children, &child);
+        flatbuffer_table(b, type, NULL, 0);
+    }
     for (unsigned k = 0; k < c->children; k++)
         put_column(b, child + 4 * k, &c->child[k], decimals);
 }
@@ -140,31 +154,54 @@ int arrow_begin(struct column_sink sink, const struct column_schema *schema)
 
 /* --- record batches --------------------------------------------------------------------------- */
 
+struct node {
+    uint64_t length, nulls;
+};
+
+struct place {
+    uint64_t offset, bytes;
+};
+
 struct layout {
-    struct {
-        uint64_t length, nulls;
-    } node[NODES_MAX];
-    struct {
-        uint64_t offset, bytes;
-    } buffer[3 * NODES_MAX];
-    const void *data[3 * NODES_MAX];
+    struct node *node;
+    struct place *buffer;
+    const void **data; /* of each buffer */
     size_t nodes, buffers;
     uint64_t body_bytes;
 };
 
+static size_t nodes_of(const struct column *c)
+{
+    size_t nodes = c->type == COLUMN_MAP ? 2 : 1;
+
+    for (unsigned k = 0; k < c->children; k++)
+        nodes += nodes_of(&c->child[k]);
+    return nodes;
+}
+
+/* A node has up to three buffers. */
+static bool layout_init(struct layout *l, const struct column_schema *schema)
+{
+    size_t nodes = 1;
+
+    for (unsigned i = 0; i < schema->columns; i++)
+        nodes += nodes_of(schema->column[i]);
+    *l = (struct layout){ .node = calloc(nodes, sizeof *l->node),
+                          .buffer = calloc(3 * nodes, sizeof *l->buffer),
+                          .data = calloc(3 * nodes, sizeof *l->data) };
+    return l->node != NULL && l->buffer != NULL && l->data != NULL;
+}
+
 static void add_buffer(struct layout *l, const void *data, size_t bytes)
 {
     l->data[l->buffers] = data;
-    l->buffer[l->buffers].offset = l->body_bytes;
-    l->buffer[l->buffers++].bytes = bytes;
+    l->buffer[l->buffers++] = (struct place){ l->body_bytes, bytes };
     l->body_bytes += roundup(bytes, ALIGN);
 }
 
 static void add_node(struct layout *l, uint32_t length, uint32_t nulls, const uint8_t *valid)
 {
-    assert(l->nodes < NODES_MAX);
-    l->node[l->nodes].length = length;
-    l->node[l->nodes++].nulls = nulls;
+    l->node[l->nodes++] = (struct node){ length, nulls };
     add_buffer(l, valid, nulls > 0 ? (length + 7) / 8 : 0);
 }
 
@@ -189,14 +226,14 @@ static void add_vector(struct layout *l, const struct column_vector *v)
     const void *values = v->length > 0 ? v->values : no_offsets;
 
     add_node(l, v->length, v->nulls, v->valid);
-    add_buffer(l, values,
-               type == COLUMN_BOOL ? pack_booleans(v->values, entries)
-                                   : entries * column_width(type));
+    if (type != COLUMN_STRUCT)
+        add_buffer(l, values,
+                   type == COLUMN_BOOL ? pack_booleans(v->values, entries)
+                                       : entries * column_width(type));
     if (type == COLUMN_TEXT || type == COLUMN_BINARY)
         add_buffer(l, v->text, ((const uint32_t *)values)[v->length]);
-    if (v->child == NULL)
-        return;
-    add_node(l, v->child->length, 0, NULL); /* the struct */
+    if (type == COLUMN_MAP)
+        add_node(l, v->child->length, 0, NULL); /* the entries */
     for (unsigned k = 0; k < v->column->children; k++)
         add_vector(l, &v->child[k]);
 }
@@ -217,27 +254,37 @@ static int write_body(struct column_sink sink, const struct layout *l)
     return e;
 }
 
+static int write_batch(struct column_sink sink, const struct column_batch *b, struct layout *l,
+                       const struct column_notes *notes)
+{
+    struct buffer m = { 0 };
+    size_t header, table;
+    int e;
+
+    for (unsigned i = 0; i < b->schema.columns; i++)
+        add_vector(l, &b->vector[i]);
+    header = put_message(&m, HEADER_RECORD_BATCH, l->body_bytes, notes);
+    table = TABLE(&m, header, b->rows, 0, 0);
+    flatbuffer_vector(&m, flatbuffer_field(table, 1), l->node, l->nodes, sizeof *l->node);
+    flatbuffer_vector(&m, flatbuffer_field(table, 2), l->buffer, l->buffers, sizeof *l->buffer);
+    e = write_metadata(sink, &m) ?: write_body(sink, l) ?: begin_next_message(sink);
+    free(m.data);
+    return e;
+}
+
 int arrow_write_noted(struct column_sink sink, struct column_batch *b,
                       const struct column_notes *notes)
 {
-    struct buffer m = { 0 };
     struct layout l;
-    size_t header, table;
     int e;
 
     if (b->rows == 0 && notes->n == 0)
         return 0;
-    if (column_batch_end(b) < 0)
-        return -ENOMEM;
-    l.nodes = l.buffers = l.body_bytes = 0;
-    for (unsigned i = 0; i < b->schema.columns; i++)
-        add_vector(&l, &b->vector[i]);
-    header = put_message(&m, HEADER_RECORD_BATCH, l.body_bytes, notes);
-    table = TABLE(&m, header, b->rows, 0, 0);
-    flatbuffer_vector(&m, flatbuffer_field(table, 1), l.node, l.nodes, sizeof *l.node);
-    flatbuffer_vector(&m, flatbuffer_field(table, 2), l.buffer, l.buffers, sizeof *l.buffer);
-    e = write_metadata(sink, &m) ?: write_body(sink, &l) ?: begin_next_message(sink);
-    free(m.data);
+    e = layout_init(&l, &b->schema) ? column_batch_end(b) : -ENOMEM;
+    e = e ?: write_batch(sink, b, &l, notes);
+    free(l.node);
+    free(l.buffer);
+    free(l.data);
     column_batch_clear(b);
     return e;
 }

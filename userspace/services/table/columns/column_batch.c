@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#define ROOM_MIN 256u
+#define ROOM_MIN 32u
 
 static bool resize(void *array_at, size_t bytes)
 {
@@ -95,19 +95,23 @@ bool column_make_room(struct column_vector *v, uint32_t row, uint32_t n)
     return !v->failed && (v->length == row || column_pad(v, row));
 }
 
+static bool vector_init(struct column_vector *v, const struct column *c, bool packs)
+{
+    bool ok = c->children == 0 || (v->child = calloc(c->children, sizeof *v->child)) != NULL;
+
+    v->column = c;
+    v->is_packed = packs && c->type == COLUMN_STRUCT && !c->required;
+    for (unsigned k = 0; ok && k < c->children; k++)
+        ok = vector_init(&v->child[k], &c->child[k], packs);
+    return ok;
+}
+
 int column_batch_init(struct column_batch *b, const struct column_schema *schema)
 {
     *b = (struct column_batch){ .schema = *schema };
-    for (unsigned i = 0; i < schema->columns; i++) {
-        const struct column *c = schema->column[i];
-        struct column_vector *v = &b->vector[i];
-
-        v->column = c;
-        if (c->children > 0 && (v->child = calloc(c->children, sizeof *v->child)) == NULL)
+    for (unsigned i = 0; i < schema->columns; i++)
+        if (!vector_init(&b->vector[i], schema->column[i], !schema->nanoseconds))
             return -ENOMEM;
-        for (unsigned k = 0; k < c->children; k++)
-            v->child[k].column = &c->child[k];
-    }
     return 0;
 }
 
@@ -127,15 +131,24 @@ void column_batch_fini(struct column_batch *b)
         vector_fini(&b->vector[i]);
 }
 
+/* The rows that the children have, once the vector has so many. */
+static uint32_t child_rows(const struct column_vector *v, uint32_t rows)
+{
+    if (v->column->type == COLUMN_STRUCT && !v->is_packed)
+        return rows;
+    return v->length > 0 ? column_child_row(v, v->length) : 0;
+}
+
 int column_vector_end(struct column_vector *v, uint32_t rows)
 {
     const enum column_type type = v->column->type;
-    bool ok = !v->failed && ((v->length == rows && v->room > 0) || column_pad(v, rows));
+    const bool has_memory = v->room > 0 || (type == COLUMN_STRUCT && v->column->required);
+    bool ok = !v->failed && ((v->length == rows && has_memory) || column_pad(v, rows));
 
     if (ok && v->text == NULL && (type == COLUMN_TEXT || type == COLUMN_BINARY))
         ok = column_grow_text(v, 0);
     for (unsigned k = 0; ok && k < v->column->children; k++)
-        ok = column_vector_end(&v->child[k], v->child->length) == 0;
+        ok = column_vector_end(&v->child[k], child_rows(v, rows)) == 0;
     return ok ? 0 : -ENOMEM;
 }
 
@@ -147,8 +160,24 @@ int column_batch_end(struct column_batch *b)
     return 0;
 }
 
+/* Each of a schema's many fields may fill most of one batch, so they cannot all keep that room. */
+static bool has_spare_room(const struct column_vector *v)
+{
+    const size_t text_bytes = v->text != NULL ? ((const uint32_t *)v->values)[v->length] : 0;
+
+    return v->column->field != NULL &&
+           (v->room > 4 * (v->length + ROOM_MIN) || v->text_room > 4 * (text_bytes + ROOM_MIN));
+}
+
 static void vector_clear(struct column_vector *v)
 {
+    if (has_spare_room(v)) {
+        free(v->valid);
+        free(v->values);
+        free(v->text);
+        v->values = v->valid = v->text = NULL;
+        v->text_room = v->room = v->nulls = 0;
+    }
     if (v->nulls > 0)
         memset(v->valid, 0xff, (v->length + 7) / 8);
     v->length = v->nulls = 0;
@@ -165,12 +194,13 @@ void column_batch_clear(struct column_batch *b)
 
 static size_t vector_bytes(const struct column_vector *v, uint32_t rows)
 {
-    size_t bytes = (size_t)rows * column_width(v->column->type);
+    const bool has_values = v->column->type != COLUMN_STRUCT || !v->column->required;
+    size_t bytes = has_values ? (size_t)rows * column_width(v->column->type) : 0;
 
     if (v->text != NULL)
         bytes += ((const uint32_t *)v->values)[v->length];
     for (unsigned k = 0; k < v->column->children; k++)
-        bytes += vector_bytes(&v->child[k], v->child->length);
+        bytes += vector_bytes(&v->child[k], child_rows(v, rows));
     return bytes;
 }
 

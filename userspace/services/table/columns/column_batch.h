@@ -4,6 +4,9 @@
  * A value is put at its row, and the rows that were left out before it become null. So a column
  * costs nothing for the rows that do not have it.
  *
+ * In Arrow, the children of a struct have its rows. For Parquet they are packed: they have only the
+ * rows in which the struct is not null. A required struct has nothing but its length.
+ *
  * Thread:  one owner.
  * Memory:  grows with the rows, and is kept for the next ones.
  * Errors:  without memory a value is dropped and `failed` is set, which column_batch_end() reports.
@@ -22,8 +25,9 @@ struct column_vector {
     uint32_t length, room; /* in values */
     uint32_t nulls;
     bool failed;
+    bool is_packed; /* an optional struct, for Parquet */
     uint8_t *valid; /* a bit for each value; those after `length` are set */
-    /* Numbers, and a byte for each boolean. Texts, lists and maps have length + 1 offsets. */
+    /* Numbers, and a byte for each boolean. The types from text on have length + 1 offsets. */
     void *values;
     uint8_t *text;
     size_t text_room;
@@ -64,10 +68,17 @@ static inline bool column_has_offsets(enum column_type type) { return type >= CO
 /* Bytes of each entry of `values`. */
 static inline unsigned column_width(enum column_type type)
 {
-    return type == COLUMN_BOOL                              ? 1
-           : type == COLUMN_DECIMAL                         ? 16
-           : type == COLUMN_INT || column_has_offsets(type) ? 4
-                                                            : 8;
+    return type == COLUMN_BOOL                                                      ? 1
+           : type == COLUMN_DECIMAL                                                 ? 16
+           : type == COLUMN_INT || type == COLUMN_FLOAT || column_has_offsets(type) ? 4
+                                                                                    : 8;
+}
+
+/* The row of its children at which a row of a struct, a list or a map begins. */
+static inline uint32_t column_child_row(const struct column_vector *v, uint32_t row)
+{
+    return v->column->type == COLUMN_STRUCT && !v->is_packed ? row
+                                                             : ((const uint32_t *)v->values)[row];
 }
 
 static inline bool column_is_valid(const struct column_vector *v, uint32_t row)
@@ -111,7 +122,7 @@ static inline void column_put_int(struct column_vector *v, uint32_t row, int32_t
         ((int32_t *)v->values)[row] = value;
 }
 
-/* For times too, in the schema's unit. */
+/* For all types of 8 bytes. A time is in the schema's unit. */
 static inline void column_put_long(struct column_vector *v, uint32_t row, int64_t value)
 {
     if (column_reach(v, row))
@@ -149,8 +160,17 @@ static inline void column_put_text(struct column_vector *v, uint32_t row, const 
         memcpy(to, text, bytes);
 }
 
+/* Its children then get their values at column_child_row(). False: there is no memory. */
+static inline bool column_put_struct(struct column_vector *v, uint32_t row)
+{
+    if (!column_reach(v, row))
+        return false;
+    ((uint32_t *)v->values)[row + 1] = ((uint32_t *)v->values)[row] + 1;
+    return true;
+}
+
 /* A list or a map gets the entries that were put into its children since its last row. The row of
- * the next entry is the length of the first child, which is required. */
+ * the next entry is the length of the first child. */
 static inline void column_put_entries(struct column_vector *v, uint32_t row)
 {
     if (column_reach(v, row))

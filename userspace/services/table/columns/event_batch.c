@@ -295,7 +295,7 @@ _Static_assert(BLOCK_EVENTS_MAX <= 1u << 16, "a slot fits below its index");
 static void put_levels(struct event_batch *b, struct column_vector *list, uint32_t field)
 {
     const struct event_field *book = &b->view.top[sluice_v1_Event_orderbook_tag];
-    struct column_vector *child = list->child;
+    struct column_vector *child = list->child->child;
     struct event_walk w;
 
     event_walk_begin(&w, book->data, book->number, field);
@@ -308,6 +308,7 @@ static void put_levels(struct event_batch *b, struct column_vector *list, uint32
         if (is_known(b, orders, INT64_MAX))
             column_put_long(&child[2], at, (int64_t)orders);
     }
+    list->child->length = child->length;
     column_put_entries(list, b->rows.rows);
 }
 

@@ -6,6 +6,7 @@
 #include <assert.h>
 
 #include "base/protobuf/event_details.h"
+#include "config/settings/settings.h"
 
 #define LEVEL(first)                                                                               \
     {                                                                                              \
@@ -16,7 +17,14 @@
         }                                                                                          \
     }
 
-static const struct column bid[] = LEVEL(202), ask[] = LEVEL(206);
+#define ELEMENT(number, fields)                                                                    \
+    {                                                                                              \
+        .name = "element", .type = COLUMN_STRUCT, .id = (number), .required = true, .children = 3, \
+        .child = (fields)                                                                          \
+    }
+
+static const struct column of_bid[] = LEVEL(202), of_ask[] = LEVEL(206);
+static const struct column bid = ELEMENT(201, of_bid), ask = ELEMENT(205, of_ask);
 static const struct column attribute[] = {
     { .name = "key", .type = COLUMN_TEXT, .id = 209, .required = true },
     { .name = "value", .type = COLUMN_TEXT, .id = EVENT_COLUMN_ID_MAX },
@@ -45,8 +53,8 @@ static const struct column columns[EVENT_COLUMNS_END] = {
     COLUMN(SYMBOL, "symbol", TEXT),
     COLUMN(SOURCE, "source", TEXT),
     COLUMN(ID, "id", TEXT),
-    COLUMN(BIDS, "bids", LIST, .element_id = 201, .children = 3, .child = bid),
-    COLUMN(ASKS, "asks", LIST, .element_id = 205, .children = 3, .child = ask),
+    COLUMN(BIDS, "bids", LIST, .children = 1, .child = &bid),
+    COLUMN(ASKS, "asks", LIST, .children = 1, .child = &ask),
     COLUMN(BODY_BASE64, "body_base64", TEXT),
     COLUMN(OTHER_TYPE, "other_type", TEXT),
     COLUMN(ATTRIBUTES, "attributes", MAP, .children = 2, .child = attribute),
@@ -68,10 +76,12 @@ static const struct column columns[EVENT_COLUMNS_END] = {
     COLUMN(QUOTE_TIME, "quote_time", TIME),
     COLUMN(QUOTE_TIME_NS, "quote_time_ns", LONG),
     COLUMN(LOG_POSITION, "log_position", LONG),
+    COLUMN(SCHEMA_ERROR, "schema_error", TEXT),
     EVENT_DETAILS(DETAIL)
 };
 
-_Static_assert(EVENT_COLUMNS_END <= COLUMNS_MAX, "a schema can have them all");
+_Static_assert(EVENT_COLUMNS_END + SETTINGS_TYPES - SETTINGS_CUSTOM_MIN <= COLUMNS_MAX,
+               "a file can have them all, and a struct for each type");
 
 const struct column *event_column(enum event_column id)
 {
@@ -84,6 +94,7 @@ void event_columns_of_table(struct column_schema *ret, struct table_shape shape)
     *ret = (struct column_schema){ .decimals = shape.decimals };
     for (enum event_column id = EVENT_COLUMN_TIME; id < EVENT_COLUMNS_END; id++)
         if (id != EVENT_COLUMN_QUOTE_TIME && id != EVENT_COLUMN_QUOTE_TIME_NS &&
+            id != EVENT_COLUMN_SCHEMA_ERROR &&
             (id != EVENT_COLUMN_LOG_POSITION || shape.has_log_position))
             ret->column[ret->columns++] = &columns[id];
 }

@@ -70,6 +70,7 @@ enum event_column {
     EVENT_COLUMN_QUOTE_TIME,
     EVENT_COLUMN_QUOTE_TIME_NS,
     EVENT_COLUMN_LOG_POSITION,
+    EVENT_COLUMN_SCHEMA_ERROR, /* only beside the columns of a schema */
     EVENT_COLUMNS_END,
 };
 
@@ -92,7 +93,7 @@ static inline bool table_shape_is_same(struct table_shape a, struct table_shape 
     return a.decimals == b.decimals && a.has_log_position == b.has_log_position;
 }
 
-/* All columns of such a table, with microseconds. */
+/* The columns that such a table has without any schema, with microseconds. */
 void event_columns_of_table(struct column_schema *ret, struct table_shape shape);
 
 #endif

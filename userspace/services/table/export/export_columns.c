@@ -109,7 +109,7 @@ static bool is_usual(enum event_column id, const sluice_v1_QueryRequest *r,
 
     for (pb_size_t i = 0; i < r->types_count; i++)
         is_filled |= event_batch_fills(id, r->types[i]);
-    return is_filled && id != EVENT_COLUMN_LOG_POSITION &&
+    return is_filled && id != EVENT_COLUMN_LOG_POSITION && id != EVENT_COLUMN_SCHEMA_ERROR &&
            !(format == EXPORT_ARROW && repeats_a_time(id));
 }
 

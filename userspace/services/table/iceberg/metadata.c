@@ -34,11 +34,13 @@ static json_t *type_of(const struct column *c, unsigned decimals)
     switch (c->type) {
     case COLUMN_DECIMAL:
         return json_sprintf("decimal(%u, %u)", COLUMN_PRECISION, decimals);
-    case COLUMN_LIST:
+    case COLUMN_STRUCT:
         for (unsigned i = 0; i < c->children; i++)
             child[i] = &c->child[i];
-        return json_pack("{ss si so sb}", "type", "list", "element-id", c->element_id, "element",
-                         struct_type(child, c->children, decimals), "element-required", true);
+        return struct_type(child, c->children, decimals);
+    case COLUMN_LIST:
+        return json_pack("{ss si so sb}", "type", "list", "element-id", c->child->id, "element",
+                         type_of(c->child, decimals), "element-required", c->child->required);
     case COLUMN_MAP:
         return json_pack("{ss si so si so sb}", "type", "map", "key-id", c->child[0].id, "key",
                          type_of(&c->child[0], decimals), "value-id", c->child[1].id, "value",

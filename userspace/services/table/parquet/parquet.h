@@ -6,7 +6,8 @@
  * reader takes it for whole.
  *
  * Thread:  one owner.
- * Memory:  about 5 MiB, and up to 6 KiB for each row group until the footer is written.
+ * Memory:  about 5 MiB. For each column without children 1 KiB, and about 100 bytes for each row
+ *          group until the footer is written.
  * Errors:  -ENOMEM, or those of the sink. After an error the writer can only be closed.
  */
 #ifndef SLUICE_TABLE_PARQUET_PARQUET_H
@@ -19,7 +20,7 @@
 
 #define PARQUET_BOUND_BYTES 128u
 
-/* In Iceberg's form for single values: a boolean is one byte, an int, long or time is
+/* In Iceberg's form for single values: a boolean is one byte, other numbers and times are
  * little-endian, a decimal is big-endian in the fewest bytes, and text is as it is. */
 struct parquet_bound {
     uint32_t bytes;
@@ -28,11 +29,13 @@ struct parquet_bound {
 
 /* The statistics of a column that has no children. */
 struct parquet_column_summary {
+    const struct column *column;
     int32_t id;
-    bool is_child;          /* of a list or a map */
+    bool is_child;          /* it is in a list or a map, at any depth */
     uint64_t bytes;         /* in the file */
-    uint64_t values, nulls; /* `values` includes the nulls */
-    bool has_bounds;        /* false: all values are null, or a bound is too long */
+    uint64_t values, nulls; /* `values` includes the nulls, and those the empty lists */
+    bool has_bounds;        /* false: all values are null, one is NaN, or a bound is too long */
+    bool has_nan;
     struct parquet_bound lower, upper;
 };
 

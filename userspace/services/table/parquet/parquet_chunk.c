@@ -2,12 +2,16 @@
  * parquet_chunk.c - makes a vector into a dictionary page, if that pays, and data pages of version
  * 1. A page has whole rows: repetition levels, definition levels, and the values that are not null.
  *
- * The definition level of a plain column is 1 for a value. In a list or a map it is 0 for null, 1
- * if it is empty, 2 for an entry, and 3 if the entry has a value that is optional.
+ * A leaf has a pair of levels for each value, and for each null or empty list on the way to it. The
+ * definition level counts the optional columns on that way that are not null, and the lists and maps
+ * that have an entry. The repetition level is the depth of the list that gets a further entry,
+ * or 0 at the beginning of a row.
  */
 #include "table/parquet/parquet_chunk.h"
 
+#include <assert.h>
 #include <errno.h>
+#include <math.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <zlib.h>
@@ -90,53 +94,76 @@ static inline bool text_is_less(struct parquet_value a, struct parquet_value b)
     return order < 0 || (order == 0 && a.bytes < b.bytes);
 }
 
-static inline bool is_less(unsigned width, struct parquet_value a, struct parquet_value b)
+__attribute__((always_inline)) static inline bool
+is_less(enum column_type type, struct parquet_value a, struct parquet_value b)
 {
-    return width == 0    ? text_is_less(a, b)
-           : width == 8  ? IS_LESS(int64_t)
-           : width == 16 ? IS_LESS(__int128)
-           : width == 4  ? IS_LESS(int32_t)
-                         : IS_LESS(uint8_t);
+    switch (type) {
+    case COLUMN_BOOL:
+        return IS_LESS(uint8_t);
+    case COLUMN_INT:
+        return IS_LESS(int32_t);
+    case COLUMN_LONG:
+    case COLUMN_TIME:
+        return IS_LESS(int64_t);
+    case COLUMN_UNSIGNED:
+    case COLUMN_WHOLE:
+        return IS_LESS(uint64_t);
+    case COLUMN_FLOAT:
+        return IS_LESS(float);
+    case COLUMN_DOUBLE:
+        return IS_LESS(double);
+    case COLUMN_DECIMAL:
+        return IS_LESS(__int128);
+    default:
+        return text_is_less(a, b);
+    }
 }
 
 bool parquet_value_is_less(enum column_type type, struct parquet_value a, struct parquet_value b)
 {
-    return is_less(parquet_width(type), a, b);
+    return is_less(type, a, b);
 }
 
 __attribute__((always_inline)) static inline void find_bounds_of(struct parquet_chunk *c,
                                                                  const struct column_vector *v,
-                                                                 unsigned width, const uint32_t *at,
-                                                                 size_t n)
+                                                                 enum column_type type,
+                                                                 const uint32_t *at, size_t n)
 {
+    const unsigned width = parquet_width(type);
     struct parquet_value lower = parquet_value_at(v, width, at[0]), upper = lower;
 
-    for (size_t i = 1; i < n; i++) {
+    for (size_t i = 0; i < n; i++) {
         const struct parquet_value value = parquet_value_at(v, width, at[i]);
 
-        if (is_less(width, upper, value))
+        if (is_less(type, upper, value))
             upper = value;
-        else if (is_less(width, value, lower))
+        else if (is_less(type, value, lower))
             lower = value;
+        else if (type == COLUMN_FLOAT || type == COLUMN_DOUBLE)
+            c->has_nan |= isnan(parquet_real(value));
     }
     c->lower = lower;
     c->upper = upper;
 }
 
-/* The loop is compiled apart for the usual widths. */
+/* The loop is compiled apart for the usual types. */
 static void find_bounds(struct parquet_chunk *c, const struct column_vector *v, const uint32_t *at,
                         size_t n)
 {
-    const unsigned width = parquet_width(v->column->type);
+    const enum column_type type = v->column->type;
 
     if (n == 0)
         return;
-    if (width == 8)
-        find_bounds_of(c, v, 8, at, n);
-    else if (width == 16)
-        find_bounds_of(c, v, 16, at, n);
+    if (type == COLUMN_LONG || type == COLUMN_TIME)
+        find_bounds_of(c, v, COLUMN_LONG, at, n);
+    else if (type == COLUMN_DECIMAL)
+        find_bounds_of(c, v, COLUMN_DECIMAL, at, n);
+    else if (type == COLUMN_DOUBLE)
+        find_bounds_of(c, v, COLUMN_DOUBLE, at, n);
+    else if (column_has_offsets(type))
+        find_bounds_of(c, v, COLUMN_TEXT, at, n);
     else
-        find_bounds_of(c, v, width, at, n);
+        find_bounds_of(c, v, type, at, n);
 }
 
 /* --- pages ------------------------------------------------------------------------------------ */
@@ -185,72 +212,144 @@ static int write_page(struct parquet_encoder *e, struct parquet_chunk *c, int ty
     return rc < 0 ? rc : e->sink.write(e->sink.arg, e->packed.data, e->packed.bytes);
 }
 
-/* Levels have their length in front. `level` is NULL if all n are `same`. */
-static void put_levels(struct buffer *page, const uint16_t *level, size_t n, unsigned bits,
-                       uint8_t same)
+/* Levels have their length in front. `level` is NULL if all n are `same`. There are none if the
+ * highest that they can be is 0. */
+static void put_levels(struct buffer *page, const uint16_t *level, size_t n, unsigned highest,
+                       unsigned same)
 {
     const size_t from = page->bytes;
     uint32_t bytes = 0;
 
+    if (highest == 0)
+        return;
     buffer_put(page, &bytes, sizeof bytes);
     if (level != NULL)
-        parquet_put_hybrid(page, level, n, bits);
+        parquet_put_hybrid(page, level, n, 32 - (unsigned)__builtin_clz(highest));
     else
-        parquet_put_run(page, same, n);
+        parquet_put_run(page, (uint8_t)same, n);
     bytes = (uint32_t)(page->bytes - from - sizeof bytes);
     if (!page->failed)
         memcpy(page->data + from, &bytes, sizeof bytes);
 }
 
-/* The rows from..to of a plain column, of which so many have a value. Returns the levels. */
-static size_t put_plain_levels(struct parquet_encoder *e, const struct column_vector *v,
-                               uint32_t from, uint32_t to, size_t values)
-{
-    const bool is_mixed = values > 0 && values < to - from;
+static bool is_repeated(const struct column_vector *v) { return v->column->type >= COLUMN_LIST; }
 
-    for (uint32_t row = from; is_mixed && row < to; row++)
-        e->definition[row - from] = column_is_valid(v, row);
-    put_levels(&e->page, is_mixed ? e->definition : NULL, to - from, 1, values > 0);
-    return to - from;
+struct levels {
+    unsigned repetition, definition;
+};
+
+/* The highest levels of the first n vectors. */
+static struct levels levels_of(const struct parquet_path *path, unsigned n)
+{
+    struct levels l = { 0, 0 };
+
+    for (unsigned i = 0; i < n; i++) {
+        l.repetition += is_repeated(path->at[i]);
+        l.definition += is_repeated(path->at[i]) + !path->at[i]->column->required;
+    }
+    return l;
 }
 
-static size_t put_nested_levels(struct parquet_encoder *e, const struct column_vector *parent,
-                                const struct column_vector *v, uint32_t from, uint32_t to)
+/* The pairs with this definition level are the rows of v from `row` on. Raises those with a value. */
+static void define_values(uint16_t *definition, size_t n, unsigned level,
+                          const struct column_vector *v, uint32_t row)
 {
-    const uint32_t *offset = parent->values;
-    uint16_t *const repetition = e->repetition, *const definition = e->definition;
-    const bool is_optional = !v->column->required;
-    size_t n = 0;
+    if (v->nulls == 0)
+        for (size_t i = 0; i < n; i++)
+            definition[i] += definition[i] == level;
+    else
+        for (size_t i = 0; i < n; i++)
+            if (definition[i] == level)
+                definition[i] += column_is_valid(v, row++);
+}
 
-    for (uint32_t row = from; row < to; row++) {
-        if (offset[row] == offset[row + 1]) {
-            repetition[n] = 0;
-            definition[n++] = column_is_valid(parent, row);
+/* Gives each entry of the lists in the rows from..to a pair, in place and so from the end. `in` has
+ * the levels of an entry. Returns the new number of pairs. */
+static size_t repeat_entries(struct parquet_encoder *e, size_t n, struct levels in,
+                             const struct column_vector *list, uint32_t from, uint32_t to)
+{
+    uint16_t *const repetition = e->repetition, *const definition = e->definition;
+    const uint32_t *offset = list->values;
+    size_t all = n;
+
+    for (uint32_t row = from; row < to; row++)
+        all += MAX(offset[row + 1] - offset[row], 1) - 1;
+    for (size_t at = all; n-- > 0;) {
+        const uint16_t first = repetition[n], defined = definition[n];
+        const bool is_row = defined + 2u >= in.definition; /* of the list, which may be null */
+        const uint32_t entries = is_row ? offset[to] - offset[to - 1] : 0;
+
+        to -= is_row;
+        for (uint32_t k = 1; k < entries; k++) {
+            repetition[--at] = (uint16_t)in.repetition;
+            definition[at] = (uint16_t)in.definition;
         }
-        for (uint32_t at = offset[row]; at < offset[row + 1]; at++) {
-            repetition[n] = at > offset[row];
-            definition[n++] = 2 + (is_optional && column_is_valid(v, at));
-        }
+        repetition[--at] = first;
+        definition[at] = defined + (entries > 0);
     }
-    put_levels(&e->page, e->repetition, n, 1, 0);
-    put_levels(&e->page, e->definition, n, 2, 0);
+    return all;
+}
+
+/* Where a row of the batch begins in the vector at this depth. */
+static uint32_t place_of(const struct parquet_path *path, unsigned depth, uint32_t row)
+{
+    for (unsigned i = 0; i < depth; i++)
+        row = column_child_row(path->at[i], row);
+    return row;
+}
+
+/* Finds the levels of the rows from..to, one vector of the path after the other. Returns how many
+ * pairs they are, or 0 without memory. */
+static size_t find_levels(struct parquet_encoder *e, const struct parquet_path *path, uint32_t from,
+                          uint32_t to)
+{
+    size_t n = to - from, room = n;
+
+    for (unsigned i = 1; i < path->n; i++)
+        room += is_repeated(path->at[i - 1]) ? place_of(path, i, to) - place_of(path, i, from) : 0;
+    if (!ALLOC_GROW(e->repetition, e->repetition_room, room) ||
+        !ALLOC_GROW(e->definition, e->definition_room, room))
+        return 0;
+    if (path->n > 1)
+        memset(e->repetition, 0, n * sizeof *e->repetition);
+    memset(e->definition, 0, n * sizeof *e->definition);
+    for (unsigned i = 0; i < path->n; i++) {
+        const struct column_vector *v = path->at[i];
+        const uint32_t first = place_of(path, i, from);
+
+        assert(!is_repeated(v) || !v->column->required);
+        if (!v->column->required)
+            define_values(e->definition, n, levels_of(path, i).definition, v, first);
+        if (is_repeated(v))
+            n = repeat_entries(e, n, levels_of(path, i + 1), v, first, place_of(path, i, to));
+    }
     return n;
 }
 
-/* Where the values of a row begin in the vector. */
-static uint32_t place_of(const struct column_vector *parent, uint32_t row)
+/* Puts the levels of the rows from..to, which have so many values. Returns as find_levels(). */
+static size_t put_row_levels(struct parquet_encoder *e, const struct parquet_path *path,
+                             uint32_t from, uint32_t to, size_t values)
 {
-    return parent != NULL ? ((const uint32_t *)parent->values)[row] : row;
+    const struct levels highest = levels_of(path, path->n);
+    const bool are_full = highest.repetition == 0 && values == to - from;
+    const bool are_same = are_full || path->at[0]->length == 0 || (path->n == 1 && values == 0);
+    const size_t n = are_same ? to - from : find_levels(e, path, from, to);
+
+    if (n > 0) {
+        put_levels(&e->page, are_same ? NULL : e->repetition, n, highest.repetition, 0);
+        put_levels(&e->page, are_same ? NULL : e->definition, n, highest.definition,
+                   are_full ? highest.definition : 0);
+    }
+    return n;
 }
 
-static uint32_t page_end(const struct column_vector *parent, const struct column_vector *v,
-                         uint32_t from, uint32_t rows)
+static uint32_t page_end(const struct parquet_path *path, uint32_t from, uint32_t rows)
 {
-    const enum column_type type = v->column->type;
-    const uint32_t *offset = v->values, first = place_of(parent, from);
+    const enum column_type type = parquet_leaf(path)->column->type;
+    const uint32_t *offset = parquet_leaf(path)->values, first = place_of(path, path->n - 1, from);
 
     for (uint32_t n = MIN(rows - from, PAGE_ROWS);; n /= 2) {
-        const uint32_t end = place_of(parent, from + n);
+        const uint32_t end = place_of(path, path->n - 1, from + n);
         const size_t bytes = (size_t)(end - first) * column_width(type) +
                              (column_has_offsets(type) ? offset[end] - offset[first] : 0);
 
@@ -273,27 +372,25 @@ static void put_indexes(struct parquet_encoder *e, size_t first, size_t n)
     parquet_put_hybrid(&e->page, e->index + first, n, bits);
 }
 
-static int write_data_pages(struct parquet_encoder *e, const struct column_vector *parent,
-                            const struct column_vector *v, size_t values, struct parquet_chunk *c)
+static int write_data_pages(struct parquet_encoder *e, const struct parquet_path *path,
+                            size_t values, struct parquet_chunk *c)
 {
-    const uint32_t rows = parent != NULL ? parent->length : v->length;
+    const struct column_vector *v = parquet_leaf(path);
+    const uint32_t rows = path->at[0]->length;
     int rc = 0;
 
     for (size_t from = 0, to, first = 0, end = 0; rc == 0 && from < rows; from = to, first = end) {
         size_t levels;
         uint32_t place;
 
-        to = page_end(parent, v, (uint32_t)from, rows);
-        place = place_of(parent, (uint32_t)to);
-        levels = to - from + place - place_of(parent, (uint32_t)from);
-        if (!ALLOC_GROW(e->repetition, e->repetition_room, levels) ||
-            !ALLOC_GROW(e->definition, e->definition_room, levels))
-            return -ENOMEM;
+        to = page_end(path, (uint32_t)from, rows);
+        place = place_of(path, path->n - 1, (uint32_t)to);
         end = to == rows ? values : v->nulls == 0 ? place : end;
         while (end < values && e->at[end] < place)
             end++;
-        levels = parent != NULL ? put_nested_levels(e, parent, v, (uint32_t)from, (uint32_t)to)
-                                : put_plain_levels(e, v, (uint32_t)from, (uint32_t)to, end - first);
+        levels = put_row_levels(e, path, (uint32_t)from, (uint32_t)to, end - first);
+        if (levels == 0)
+            return -ENOMEM;
         if (c->dictionary_bytes > 0)
             put_indexes(e, first, end - first);
         else
@@ -325,33 +422,36 @@ static void find_values(struct parquet_encoder *e, const struct column_vector *v
     }
 }
 
-static bool has_near_matches(const struct column_vector *parent, const struct column_vector *v)
+static bool has_near_matches(const struct parquet_path *path)
 {
+    const struct column_vector *v = parquet_leaf(path);
     const enum column_type type = v->column->type;
 
-    if (type == COLUMN_TEXT && parent == NULL)
+    if (type == COLUMN_TEXT && levels_of(path, path->n).repetition == 0)
         return ((const uint32_t *)v->values)[v->length] <=
                (size_t)(v->length - v->nulls) * NEAR_TEXT_BYTES_MAX;
     return type == COLUMN_LONG || type == COLUMN_TIME;
 }
 
-int parquet_chunk_write_nulls(struct parquet_encoder *e, bool is_nested, uint32_t rows,
-                              struct parquet_chunk *ret)
+static int write_nulls(struct parquet_encoder *e, const struct parquet_path *path, uint32_t rows,
+                       struct parquet_chunk *ret)
 {
     *ret = (struct parquet_chunk){ .values = rows, .nulls = rows, .data_pages = 1 };
-    put_levels(&e->page, NULL, rows, 1, 0);
-    if (is_nested)
-        put_levels(&e->page, NULL, rows, 2, 0);
+    (void)put_row_levels(e, path, 0, rows, 0);
     return write_page(e, ret, PARQUET_DATA_PAGE, rows, PARQUET_PLAIN);
 }
 
-int parquet_chunk_write(struct parquet_encoder *e, const struct column_vector *parent,
-                        const struct column_vector *v, struct parquet_chunk *ret)
+int parquet_chunk_write(struct parquet_encoder *e, const struct parquet_path *path, uint32_t rows,
+                        struct parquet_chunk *ret)
 {
+    const struct column_vector *v = parquet_leaf(path);
     const struct parquet_dictionary *d = &e->dictionary;
     const size_t values = v->length - v->nulls;
     int rc;
 
+    if (path->at[0]->length == 0)
+        return write_nulls(e, path, rows, ret);
+    assert(path->at[0]->length == rows);
     *ret = (struct parquet_chunk){ 0 };
     if (!ALLOC_GROW(e->at, e->at_room, values + 1) ||
         !ALLOC_GROW(e->index, e->index_room, values + 1))
@@ -360,15 +460,15 @@ int parquet_chunk_write(struct parquet_encoder *e, const struct column_vector *p
     const bool has_dictionary = parquet_dictionary_make(&e->dictionary, v, e->at, values, e->index);
 
     (void)ZSTD_CCtx_setParameter(e->zstd, ZSTD_c_hashLog,
-                                 !has_dictionary && has_near_matches(parent, v) ? ZSTD_NEAR_HASH_LOG
-                                                                                : 0);
+                                 !has_dictionary && has_near_matches(path) ? ZSTD_NEAR_HASH_LOG
+                                                                           : 0);
     if (!has_dictionary) {
         find_bounds(ret, v, e->at, values);
-        return write_data_pages(e, parent, v, values, ret);
+        return write_data_pages(e, path, values, ret);
     }
     find_bounds(ret, v, d->at, d->entries);
     parquet_put_plain(&e->page, v, d->at, d->entries);
     rc = write_page(e, ret, PARQUET_DICTIONARY_PAGE, d->entries, PARQUET_PLAIN);
     ret->dictionary_bytes = ret->bytes;
-    return rc < 0 ? rc : write_data_pages(e, parent, v, values, ret);
+    return rc < 0 ? rc : write_data_pages(e, path, values, ret);
 }

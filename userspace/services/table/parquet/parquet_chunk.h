@@ -19,8 +19,20 @@ struct parquet_chunk {
     uint64_t dictionary_bytes;   /* it comes first; 0: there is none */
     uint64_t values, nulls;      /* a list without entries counts as a null */
     uint32_t data_pages;
+    bool has_nan;
     struct parquet_value lower, upper; /* in the vector, if not all values are null */
 };
+
+/* The vectors from a column of the batch down to one that has no children. */
+struct parquet_path {
+    const struct column_vector *at[COLUMN_DEPTH_MAX];
+    unsigned n;
+};
+
+static inline const struct column_vector *parquet_leaf(const struct parquet_path *path)
+{
+    return path->at[path->n - 1];
+}
 
 struct parquet_encoder;
 
@@ -28,13 +40,9 @@ int parquet_encoder_open(struct parquet_encoder **ret, struct column_sink sink);
 /* e may be NULL. */
 void parquet_encoder_close(struct parquet_encoder *e);
 
-/* v has no children. parent is the list or map that it is in, or NULL. */
-int parquet_chunk_write(struct parquet_encoder *e, const struct column_vector *parent,
-                        const struct column_vector *v, struct parquet_chunk *ret);
-
-/* The same for a column without any value, which may be in a list or a map. */
-int parquet_chunk_write_nulls(struct parquet_encoder *e, bool is_nested, uint32_t rows,
-                              struct parquet_chunk *ret);
+/* A column without any value needs no column_vector_end() before. */
+int parquet_chunk_write(struct parquet_encoder *e, const struct parquet_path *path, uint32_t rows,
+                        struct parquet_chunk *ret);
 
 /* Is a less than b, in Parquet's order for the type? */
 bool parquet_value_is_less(enum column_type type, struct parquet_value a, struct parquet_value b);

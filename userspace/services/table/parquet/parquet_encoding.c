@@ -55,11 +55,22 @@ static uint8_t *put_decimals(uint8_t *to, const __int128 *value, const uint32_t 
     return to;
 }
 
+static uint8_t *put_wholes(uint8_t *to, const uint64_t *value, const uint32_t *at, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        const uint64_t low = __builtin_bswap64(value[at[i]]);
+
+        *to++ = 0;
+        to = mempcpy(to, &low, sizeof low);
+    }
+    return to;
+}
+
 void parquet_put_plain(struct buffer *out, const struct column_vector *v, const uint32_t *at,
                        size_t n)
 {
     const enum column_type type = v->column->type;
-    size_t bytes = n * column_width(type);
+    size_t bytes = n * (type == COLUMN_WHOLE ? PARQUET_WHOLE_BYTES : column_width(type));
     uint8_t *to;
 
     if (column_has_offsets(type) && are_dense(at, n))
@@ -75,11 +86,13 @@ void parquet_put_plain(struct buffer *out, const struct column_vector *v, const 
         to = put_booleans(to, v->values, at, n);
     else if (type == COLUMN_DECIMAL)
         to = put_decimals(to, v->values, at, n);
+    else if (type == COLUMN_WHOLE)
+        to = put_wholes(to, v->values, at, n);
     else if (column_has_offsets(type))
         to = put_texts(to, v, at, n);
     else if (are_dense(at, n))
         to = mempcpy(to, parquet_value_at(v, column_width(type), at[0]).data, bytes);
-    else if (type == COLUMN_INT)
+    else if (column_width(type) == 4)
         for (size_t i = 0; i < n; i++)
             to = mempcpy(to, (const int32_t *)v->values + at[i], 4);
     else

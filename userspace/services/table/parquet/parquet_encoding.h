@@ -11,6 +11,7 @@
 #include "table/columns/column_batch.h"
 
 #define PARQUET_DICTIONARY_MAX (16u << 10)
+#define PARQUET_WHOLE_BYTES    9u /* of COLUMN_WHOLE: Iceberg demands the fewest for its precision */
 
 /* A value as it is in a vector. */
 struct parquet_value {
@@ -27,6 +28,12 @@ static inline struct parquet_value parquet_value_at(const struct column_vector *
     if (width == 0)
         return (struct parquet_value){ v->text + offset[at], offset[at + 1] - offset[at] };
     return (struct parquet_value){ (const uint8_t *)v->values + (size_t)at * width, width };
+}
+
+/* Of a float or a double. */
+static inline double parquet_real(struct parquet_value v)
+{
+    return v.bytes == sizeof(float) ? *(const float *)v.data : *(const double *)v.data;
 }
 
 static inline unsigned parquet_width(enum column_type type)

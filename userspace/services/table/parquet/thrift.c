@@ -29,6 +29,14 @@ static void put_field(struct thrift *t, unsigned field, enum thrift_type type)
 
 void thrift_true(struct thrift *t, unsigned field) { put_field(t, field, THRIFT_TRUE); }
 
+void thrift_false(struct thrift *t, unsigned field) { put_field(t, field, THRIFT_FALSE); }
+
+void thrift_byte(struct thrift *t, unsigned field, uint8_t value)
+{
+    put_field(t, field, THRIFT_BYTE);
+    put_byte(t, value);
+}
+
 void thrift_i32(struct thrift *t, unsigned field, int32_t value)
 {
     put_field(t, field, THRIFT_I32);

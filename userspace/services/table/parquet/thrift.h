@@ -13,6 +13,8 @@
 
 enum thrift_type {
     THRIFT_TRUE = 1,
+    THRIFT_FALSE = 2,
+    THRIFT_BYTE = 3,
     THRIFT_I32 = 5,
     THRIFT_I64 = 6,
     THRIFT_BINARY = 8,
@@ -27,6 +29,8 @@ struct thrift {
 };
 
 void thrift_true(struct thrift *t, unsigned field);
+void thrift_false(struct thrift *t, unsigned field);
+void thrift_byte(struct thrift *t, unsigned field, uint8_t value);
 void thrift_i32(struct thrift *t, unsigned field, int32_t value);
 void thrift_i64(struct thrift *t, unsigned field, uint64_t value);
 void thrift_binary(struct thrift *t, unsigned field, const void *data, size_t bytes);
