@@ -54,7 +54,7 @@ struct list {
         type##_fields, array, sizeof *(array), &(count), sizeof(array) / sizeof *(array)           \
     }
 
-enum { LISTS = 11 };
+enum { LISTS = 12 };
 
 static bool encode_list(pb_ostream_t *s, const pb_field_t *field, void *const *arg)
 {
@@ -104,7 +104,7 @@ static void connect_lists(struct cluster_checkpoint *k, struct list list[LISTS],
     pb_callback_t *field[LISTS] = {
         &m->settings,         &m->positions, &m->rules, &m->rule_letters,
         &m->rule_definitions, &m->formats,   &m->runs,  &m->gaps,
-        &m->closed_gaps,      &m->feeds,     &m->loads
+        &m->closed_gaps,      &m->feeds,     &m->loads, &m->schemas
     };
 
     list[0] = LIST(sluice_v1_Setting, k->setting, k->settings);
@@ -118,6 +118,7 @@ static void connect_lists(struct cluster_checkpoint *k, struct list list[LISTS],
     list[8] = LIST(sluice_v1_GapEntry, k->gaps.closed, k->gaps.closed_n);
     list[9] = LIST(sluice_v1_CollectedFeed, k->gaps.feed, k->gaps.feeds);
     list[10] = LIST(sluice_v1_Load, k->loads.at, k->loads.n);
+    list[11] = (struct list){ NULL, r->schemas, 1, &r->schemas_bytes, sizeof r->schemas };
     for (unsigned i = 0; i < LISTS; i++) {
         field[i]->arg = &list[i];
         if (encodes)
@@ -162,14 +163,14 @@ static bool definitions_are_whole(const struct cluster_rules *r)
     return bytes == r->text_bytes;
 }
 
-/* Has each name its mapping, and each of them its end? */
-static bool formats_are_whole(const struct cluster_rules *r)
+/* Has each name its text, and each of them its end? */
+static bool pairs_are_whole(const char *list, uint32_t bytes)
 {
     uint32_t texts = 0;
 
-    for (uint32_t i = 0; i < r->formats_bytes; i++)
-        texts += r->formats[i] == '\0';
-    return texts % 2 == 0 && (r->formats_bytes == 0 || r->formats[r->formats_bytes - 1] == '\0');
+    for (uint32_t i = 0; i < bytes; i++)
+        texts += list[i] == '\0';
+    return texts % 2 == 0 && (bytes == 0 || list[bytes - 1] == '\0');
 }
 
 bool checkpoint_trail_is_whole(const sluice_v1_Checkpoint *m)
@@ -215,7 +216,9 @@ int checkpoint_decode(const void *bytes, size_t n, struct cluster_checkpoint *k)
     k->gaps.counts = m->gap_counts;
     k->gaps.is_wide = m->gaps_are_wide;
     k->gaps.removed_ns = m->gaps_removed_ns;
-    return m->has_genesis && definitions_are_whole(&k->rules) && formats_are_whole(&k->rules) &&
+    return m->has_genesis && definitions_are_whole(&k->rules) &&
+                   pairs_are_whole(k->rules.formats, k->rules.formats_bytes) &&
+                   pairs_are_whole(k->rules.schemas, k->rules.schemas_bytes) &&
                    checkpoint_trail_is_whole(m) && m->events_by_type_count == BLOCK_TYPES &&
                    m->configuration.size > 0
                ? 0

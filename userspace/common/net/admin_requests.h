@@ -119,6 +119,8 @@
         .role = ADMIN_HTTP_READERS, .class = ADMIN_WORK)                                           \
     ROW(RULE_LETTERS, RULE, r->rule.kind == sluice_v1_RuleRequest_Kind_LETTERS,                    \
         .role = ADMIN_HTTP_READERS, .class = ADMIN_WORK, .reads = "deadletter list")               \
+    ROW(SCHEMA_LIST, RULE, r->rule.kind == sluice_v1_RuleRequest_Kind_SCHEMA_LIST,                 \
+        .role = ADMIN_READERS, .class = ADMIN_WORK)                                                \
     ROW(WITHDRAW_LIST, WITHDRAW, r->withdraw.kind == sluice_v1_WithdrawRequest_Kind_LIST,          \
         .role = ADMIN_READERS, .class = ADMIN_LOOK)                                                \
     ROW(QUERY_WITHDRAWN, QUERY, r->query.withdrawal != 0, .role = ADMIN_ADMINS,                    \

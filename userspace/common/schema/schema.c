@@ -144,6 +144,14 @@ static int by_word_number(const void *a, const void *b)
     return (x->number > y->number) - (x->number < y->number);
 }
 
+/* Aliases keep the order in which they were added. */
+static int by_word_number_and_age(const void *a, const void *b)
+{
+    const struct schema_word *x = a, *y = b;
+
+    return by_word_number(a, b) ?: (x->name > y->name) - (x->name < y->name);
+}
+
 const char *schema_word_name(const struct schema_field *f, int32_t number)
 {
     const struct schema_word wanted = { .number = number };
@@ -251,7 +259,8 @@ static const char *fault_of(const struct schema_field *f)
     if (schema_named(parent, f->name, f->name_bytes) != f)
         return "has the name of another field";
     for (uint32_t i = 0; i < f->words; i++)
-        if (!is_name(f->word[i].name) || (i > 0 && f->word[i - 1].number == f->word[i].number))
+        if (!is_name(f->word[i].name) ||
+            (i > 0 && f->word[i - 1].number == f->word[i].number && f->schema->revision > 0))
             return "has an enum value whose name is longer than 64 bytes, or is not valid";
     if (f->label > SCHEMA_MAP || (f->label == SCHEMA_MAP && !is_map_entry(f)) ||
         (is_message && f->label == SCHEMA_PLAIN && parent->label != SCHEMA_MAP) ||
@@ -303,7 +312,7 @@ int schema_finish(struct schema *s, char error[SCHEMA_ERROR_BYTES])
         f->depth = f->parent != NULL ? f->parent->depth + (f->parent->depth < UINT8_MAX) : 0;
         f->wire = kinds[f->kind].wire;
         if (f->words > 0)
-            qsort(&s->word[f->word - s->word], f->words, sizeof *f->word, by_word_number);
+            qsort(&s->word[f->word - s->word], f->words, sizeof *f->word, by_word_number_and_age);
     }
     link_children(s);
     for (const struct schema_field *f = s->field + 1; f < s->field + s->fields; f++)

@@ -190,6 +190,12 @@ int schema_finish(struct schema *s, char error[SCHEMA_ERROR_BYTES]);
 
 /* Reads and finishes a stored schema. Returns 0, -EINVAL with a sentence, or -ENOMEM. */
 int schema_read(struct schema **ret, const char *json, char error[SCHEMA_ERROR_BYTES]);
+/* Reads only the beginning of what schema_write() has written, and needs no memory. NULL and any
+ * other text give zeros. */
+struct schema_head {
+    uint32_t revision, type;
+};
+struct schema_head schema_head(const char *json);
 /* Returns 0, -ENOMEM, or -EMSGSIZE if it has more than SCHEMA_BYTES_MAX. */
 int schema_write(char ret[SCHEMA_BYTES_MAX + 1], const struct schema *s);
 

@@ -3,6 +3,7 @@
  */
 #include <errno.h>
 #include <jansson.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -78,8 +79,11 @@ int schema_read(struct schema **ret, const char *json, char error[SCHEMA_ERROR_B
     if (json_unpack(all, "{si ss ss si si si si so so}", "type", &type, "name", &name, "message",
                     &message, "revision", &revision, "reading", &reading, "ids", &ids, "id", &id,
                     "fields", &fields, "enums", &words) == 0 &&
-        type >= 64 && type < 128 && (unsigned)(ids | id) >> SCHEMA_ID_BITS == 0) {
+        (type == 0 ? revision == 0 : type >= 64 && type < 128) &&
+        (unsigned)(ids | id) >> SCHEMA_ID_BITS == 0) {
         s = schema_make((uint32_t)type, name, message);
+        if (s != NULL)
+            s->revision = (uint32_t)revision;
         e = s == NULL ? -ENOMEM : read_fields(s, fields, words) ? schema_finish(s, error) : e;
     }
     json_decref(all);
@@ -87,12 +91,20 @@ int schema_read(struct schema **ret, const char *json, char error[SCHEMA_ERROR_B
         free(s);
         return e;
     }
-    s->revision = (uint32_t)revision;
     s->reading = (uint32_t)reading;
     s->ids = (uint32_t)ids;
     s->field[0].id = (uint32_t)id;
     *ret = s;
     return 0;
+}
+
+struct schema_head schema_head(const char *json)
+{
+    struct schema_head h = { 0 };
+
+    if (json != NULL && sscanf(json, "{\"revision\":%9u,\"type\":%3u,", &h.revision, &h.type) < 2)
+        h.revision = 0;
+    return h;
 }
 
 /* Returns the place of the field's enum in the list, from 1; 0 if it has none; or -ENOMEM. */

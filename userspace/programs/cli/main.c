@@ -46,6 +46,7 @@ static const struct command {
       "hides a wrong load from all readers, or shows it again" },
     { FOR_SEND, "collect", collect_main, "stores the live feeds of exchanges and brokers" },
     { FOR_SEND, "format", format_main, "manages and tests mappings for third-party JSON and CSV" },
+    { FOR_SEND, "schema", schema_main, "registers your own protobuf messages as event types" },
     { FOR_SEND, "bench", bench_main,
       "sends a quick load to a running daemon, and measures latencies" },
     { FOR_READ, "tail", tail_main, "prints committed events, old ones and new ones" },

@@ -31,8 +31,8 @@ const char *rule_health_name(const sluice_v1_RuleHealth *h)
 
 const char *rule_change_name(sluice_v1_RuleChange_Kind kind)
 {
-    static const char *const names[] = { "?",       "set",  "delete", "enable", "disable",
-                                         "redrive", "drop", "set",    "delete" };
+    static const char *const names[] = { "?",    "set", "delete", "enable", "disable", "redrive",
+                                         "drop", "set", "delete", "set",    "delete" };
 
     return names[(unsigned)kind < sizeof names / sizeof *names ? kind : 0];
 }
@@ -48,6 +48,8 @@ void rules_copy(struct cluster_rules *to, const struct cluster_rules *from)
     memcpy(to->text, from->text, from->text_bytes);
     to->formats_bytes = from->formats_bytes;
     memcpy(to->formats, from->formats, from->formats_bytes);
+    to->schemas_bytes = from->schemas_bytes;
+    memcpy(to->schemas, from->schemas, from->schemas_bytes);
 }
 
 const sluice_v1_RuleState *rules_find(const struct cluster_rules *t, const char *name)

@@ -35,7 +35,7 @@ bool rules_name_is_good(const char *name);
 const char *rule_health_name(const sluice_v1_RuleHealth *h);
 const char *rule_change_name(sluice_v1_RuleChange_Kind kind);
 
-/* Applies a committed LOG_RULES. Returns true if it was about a format (formats.h). */
+/* Applies a committed LOG_RULES. Returns true if it has changed a mapping or a schema. */
 bool rules_apply(struct cluster_rules *t, const struct log_record *r, const void *payload);
 
 /* Disables the rules that are enabled, for a copied log that begins a cluster. */

@@ -480,7 +480,7 @@ static int apply_block(struct store *s, const struct log_record *r, const void *
 static void apply_rules(struct store *s, const struct log_record *r, const void *payload)
 {
     if (rules_apply(s->rules, r, payload))
-        tell_settings(s); /* the workers get the formats with them */
+        tell_settings(s); /* the workers get the mappings and schemas with them */
     tell_rules(s);
 }
 

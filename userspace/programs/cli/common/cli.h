@@ -98,6 +98,7 @@ int deploy_main(int argc, char **argv);
 int cert_main(int argc, char **argv);
 int cluster_main(int argc, char **argv);
 int format_main(int argc, char **argv);
+int schema_main(int argc, char **argv);
 int pattern_main(int argc, char **argv);
 int subscription_main(int argc, char **argv);
 int rule_main(int argc, char **argv);

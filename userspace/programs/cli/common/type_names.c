@@ -3,16 +3,22 @@
  */
 #include "cli/common/type_names.h"
 
+#include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
+#include "cluster/rules.h"
+#include "deliver/report/rule_report.h"
 #include "event/event_envelope.h"
+#include "schema/schemas.h"
 
 #define ASK_AGAIN_NS (5 * NS_PER_S)
 
 static const struct cli_options *from;
 static struct settings known;
-static uint64_t asked_ns; /* 0: never */
+static uint64_t asked_ns, schemas_asked_ns; /* 0: never */
+static _Thread_local bool is_asking_thread;
 
 /* A setting that this version does not know is refused here, and says nothing about types. */
 static int take_type(void *settings, const sluice_v1_SettingEntry *e)
@@ -36,10 +42,88 @@ int type_names_envelope(const struct cli_options *o)
     return rc;
 }
 
+struct schema_list {
+    char text[CLUSTER_SCHEMAS_BYTES];
+    size_t bytes;
+};
+
+static int take_schema(void *arg, const sluice_v1_RuleListed *listed)
+{
+    struct schema_list *l = arg;
+
+    if (strlen(listed->state.name) + strlen(listed->definition) + 2 > sizeof l->text - l->bytes)
+        return -EBADMSG;
+    l->bytes += (size_t)sprintf(l->text + l->bytes, "%s%c%s", listed->state.name, '\0',
+                                listed->definition) +
+                1;
+    return 0;
+}
+
+/* A node of 0.8 does not know the request, and has no schemas. */
+static int read_schemas(const struct admin_response *r, struct schema_list *ret)
+{
+    struct rule_answers answers = { .arg = ret, .rule = take_schema };
+
+    if (r->code == EOPNOTSUPP)
+        return CLI_OK;
+    if (r->error[0] != '\0' || r->code != 0)
+        return cli_error(CLI_REFUSED, "%s", r->error[0] ? r->error : strerror((int)r->code));
+    return r->which == ADMIN_BODY_RULE &&
+                   rule_response_read(&answers, r->body, r->body_bytes) == 0 &&
+                   !answers.answer.has_next
+               ? CLI_OK
+               : cli_unreadable();
+}
+
+static int ask_for_schemas(const struct cli_options *o, bool *ret_denied)
+{
+    const struct admin_request q = { .which = ADMIN_RULE,
+                                     .rule.kind = sluice_v1_RuleRequest_Kind_SCHEMA_LIST };
+    struct schema_list *list = cli_alloc(sizeof *list);
+    struct admin_response response;
+    struct admin_client c;
+    int rc = cli_ask(&c, o, &q) ?: cli_any_response_to(&c, &q, &response);
+
+    *ret_denied = rc == CLI_OK && response.code == EACCES;
+    if (rc == CLI_OK)
+        rc = read_schemas(&response, list);
+    if (rc == CLI_OK && schemas_publish(list->text, list->bytes) < 0)
+        rc = cli_unreadable();
+    admin_client_close(&c);
+    free(list);
+    return rc;
+}
+
+int type_names_schemas(const struct cli_options *o) { return ask_for_schemas(o, &(bool){ false }); }
+
+/* After a failure, the schemas of the last answer stay, and it asks again later. Only a node of 0.8
+ * denies the request to somebody who may read events. */
+static void fetch_schemas(void)
+{
+    static bool has_answer_or_said;
+    char *const kept = cli_kept_error;
+    char error[CLI_ERROR_BYTES];
+    bool is_denied;
+    int rc;
+
+    if (!is_asking_thread || from == NULL ||
+        (schemas_asked_ns != 0 && clock_monotonic_ns() - schemas_asked_ns < ASK_AGAIN_NS))
+        return;
+    cli_kept_error = error;
+    rc = ask_for_schemas(from, &is_denied);
+    cli_kept_error = kept;
+    schemas_asked_ns = clock_monotonic_ns();
+    if (rc != CLI_OK && !is_denied && !has_answer_or_said)
+        cli_error(CLI_OK, "the schemas are not known, so bodies are not decoded: %s", error);
+    has_answer_or_said = true;
+}
+
 void type_names_from(const struct cli_options *o)
 {
     from = o;
     asked_ns = 0;
+    is_asking_thread = true;
+    schemas_fetch_with(fetch_schemas);
     settings_init(&known);
 }
 

@@ -1,5 +1,5 @@
 /*
- * type_names.h - the names of the users' own event types, as the daemon's settings have them.
+ * type_names.h - the names of the users' own event types, and their schemas, as the daemon has them.
  *
  * One thread; some 20 KB of static memory.
  */
@@ -13,7 +13,11 @@
  * message on stderr. */
 int type_names_fetch(const struct cli_options *o, struct settings *ret);
 
-/* The daemon that type_name() asks. Borrowed as long as type_name() is called. */
+/* Asks for the schemas and publishes them (schema/schemas.h). Returns as type_names_fetch(). */
+int type_names_schemas(const struct cli_options *o);
+
+/* The daemon that type_name() and schemas_now() ask, the latter at most every few seconds and only
+ * in this thread. Borrowed as long as they are called. */
 void type_names_from(const struct cli_options *o);
 
 /* The name of a type of 64 and above, or NULL. Asks the daemon for a number without a known name,

@@ -37,6 +37,21 @@ static void settings_run(void *arg)
     memcpy(s->history, history, s->n * sizeof *history);
 }
 
+int pipeline_settings(struct pipeline *p, struct settings *ret)
+{
+    struct settings_call *call = malloc(sizeof *call);
+    int e;
+
+    if (call == NULL)
+        return -ENOMEM;
+    call->p = p;
+    e = cluster_call(p->cluster, settings_run, call);
+    if (e == 0)
+        *ret = call->settings;
+    free(call);
+    return e;
+}
+
 struct settings_each {
     struct settings_call *call;
     admin_setting_fn each;

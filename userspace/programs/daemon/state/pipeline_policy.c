@@ -14,6 +14,7 @@
 #include "event/event_envelope.h"
 #include "import/mapping/mapping_set.h"
 #include "ingest/xdp/bypass.h"
+#include "schema/schemas.h"
 #include "store/state/settings_ahead.h"
 
 /* With policy_lock. */
@@ -50,6 +51,13 @@ static struct mapping_set *mappings_of(struct pipeline *p)
     return same != NULL ? same : mapping_set_make(list, bytes);
 }
 
+static int publish_schemas(const struct pipeline *p)
+{
+    const struct cluster_rules *t = p->store != NULL ? store_rules(p->store) : NULL;
+
+    return t != NULL ? schemas_publish(t->schemas, t->schemas_bytes) : 0;
+}
+
 /* Returns the highest index that a withdrawal hides, or 0. */
 static uint64_t withdrawn_last(const struct pipeline *p)
 {
@@ -69,7 +77,7 @@ int policy_publish(struct pipeline *p, const struct settings *settings)
     const struct settings *ahead = p->store != NULL ? settings_ahead_get(p->store) : NULL;
     struct policy_version *v = calloc(1, sizeof *v);
 
-    if (v == NULL || (v->mappings = mappings_of(p)) == NULL) {
+    if (v == NULL || publish_schemas(p) < 0 || (v->mappings = mappings_of(p)) == NULL) {
         free(v);
         return -1;
     }

@@ -84,9 +84,10 @@ static void give_rules(const struct log_record *r, const void *payload, const st
             continue;
         snprintf(l.actor, sizeof l.actor, "%s", part.change.actor);
         snprintf(l.what, sizeof l.what, "%s %s%s%s",
-                 part.change.kind >= sluice_v1_RuleChange_Kind_FORMAT_SET ? "format"
-                 : part.change.kind >= sluice_v1_RuleChange_Kind_REDRIVE  ? "deadletter"
-                                                                          : "rule",
+                 part.change.kind >= sluice_v1_RuleChange_Kind_SCHEMA_SET   ? "schema"
+                 : part.change.kind >= sluice_v1_RuleChange_Kind_FORMAT_SET ? "format"
+                 : part.change.kind >= sluice_v1_RuleChange_Kind_REDRIVE    ? "deadletter"
+                                                                            : "rule",
                  rule_change_name(part.change.kind), part.change.name[0] != '\0' ? " " : "",
                  part.change.name);
     }

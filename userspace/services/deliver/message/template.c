@@ -34,8 +34,7 @@ enum field {
     FIELD_NONE,     /* the author's own text */
 };
 
-static const char *const field_name[] = { "rule",  "key",    "error", "attempts",
-                                          "count", "secret", "event" };
+static const char *const field_name[] = { TEMPLATE_OWN_FIELDS };
 
 struct template_part {
     enum field field;

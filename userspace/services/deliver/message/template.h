@@ -15,7 +15,10 @@
 #include "config/spec.h"
 #include "event/event_json.h"
 
-#define TEMPLATE_BYTES_MAX  16384u
+#define TEMPLATE_BYTES_MAX 16384u
+/* The fields that are not part of an event. */
+#define TEMPLATE_OWN_FIELDS "rule", "key", "error", "attempts", "count", "secret", "event"
+
 #define TEMPLATE_FIELDS_MAX 64u
 /* A value in a line, a header or a subject is cut after so many bytes. */
 #define TEMPLATE_SHORT_BYTES 256u

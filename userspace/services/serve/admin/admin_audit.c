@@ -36,6 +36,8 @@ static void describe_rule(struct audit_note *n, const sluice_v1_RuleRequest *r)
         [sluice_v1_RuleRequest_Kind_DROP] = "deadletter drop",
         [sluice_v1_RuleRequest_Kind_FORMAT_SET] = "format set",
         [sluice_v1_RuleRequest_Kind_FORMAT_DELETE] = "format delete",
+        [sluice_v1_RuleRequest_Kind_SCHEMA_SET] = "schema set",
+        [sluice_v1_RuleRequest_Kind_SCHEMA_DELETE] = "schema delete",
     };
 
     if ((unsigned)r->kind >= sizeof actions / sizeof *actions || !actions[r->kind] || r->dry_run)

@@ -236,6 +236,9 @@ int pipeline_rule(struct pipeline *p, const sluice_v1_RuleRequest *request,
         [KIND(FORMAT_LIST)] = { format_list, false },
         [KIND(FORMAT_SET)] = { format_change, true },
         [KIND(FORMAT_DELETE)] = { format_change, true },
+        [KIND(SCHEMA_LIST)] = { format_list, false },
+        [KIND(SCHEMA_SET)] = { schema_change, true },
+        [KIND(SCHEMA_DELETE)] = { schema_change, true },
     };
     const unsigned kind = (unsigned)request->kind;
     struct asked *a = alloc_sparse(sizeof *a);

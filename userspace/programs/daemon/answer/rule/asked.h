@@ -73,5 +73,6 @@ int rule_recent(struct asked *a);
 int rule_letters(struct asked *a);
 int format_list(struct asked *a);
 int format_change(struct asked *a);
+int schema_change(struct asked *a);
 
 #endif

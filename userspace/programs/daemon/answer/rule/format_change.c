@@ -1,5 +1,5 @@
 /*
- * format_change.c - lists, sets and deletes the cluster's own mappings.
+ * format_change.c - lists, sets and deletes the cluster's own mappings, and lists its schemas.
  */
 #include <errno.h>
 #include <string.h>
@@ -21,13 +21,15 @@ static int refuse_unknown(struct asked *a)
 
 int format_list(struct asked *a)
 {
-    const char *const only = a->request->name, *const end =
-                                                   a->rules.formats + a->rules.formats_bytes;
+    const bool of_schemas = a->request->kind == KIND(SCHEMA_LIST);
+    const char *const only = of_schemas ? "" : a->request->name;
+    const char *const list = of_schemas ? a->rules.schemas : a->rules.formats;
+    const char *const end = list + (of_schemas ? a->rules.schemas_bytes : a->rules.formats_bytes);
     uint64_t i = 0;
 
     if (only[0] != '\0' && own_text(a) == NULL)
         return refuse_unknown(a);
-    for (const char *name = a->rules.formats; name < end && !a->answer.has_next;
+    for (const char *name = list; name < end && !a->answer.has_next;
          name = mapping_list_next(name), i++) {
         sluice_v1_RuleListed listed = { .has_state = true };
 
@@ -53,7 +55,7 @@ static int check_set(struct asked *a)
     if (e < 0)
         return asked_refuse(a, e, "%s", error);
     mapping_free(m);
-    if (!formats_have_room(&a->rules, r->name, strlen(r->text)))
+    if (!formats_have_room(a->rules.formats, a->rules.formats_bytes, r->name, strlen(r->text)))
         return asked_refuse(a, -ENOSPC, "a cluster has at most %u formats, with %u KiB together",
                             FORMATS_MAX, CLUSTER_FORMATS_BYTES >> 10);
     return 0;

@@ -1,0 +1,245 @@
+/*
+ * schema_change.c - sets and deletes the schema of a type, and names a type that is new. The answer
+ * lists the new revision, and then the one that it replaces, if there is one.
+ */
+#include <ctype.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/wire/peer_frame.h"
+#include "daemon/answer/rule/asked.h"
+#include "deliver/message/template.h"
+#include "event/event_envelope.h"
+#include "schema/evolve.h"
+#include "store/rules/formats.h"
+#include "table/columns/event_columns.h"
+
+#define TRIES 8u /* while other operators change schemas or name types, too */
+
+/* One try. */
+struct revision {
+    struct settings settings;
+    sluice_v1_Setting naming; /* without a key if the type has its name */
+    struct schema *stored, *next;
+    sluice_v1_RuleChange entry;
+    sluice_v1_RuleListed listed;
+};
+
+/* --- the type --------------------------------------------------------------------------------- */
+
+/* Columns are found without regard to case and underscores. */
+static bool is_alike(const char *a, const char *b)
+{
+    a += strspn(a, "_");
+    b += strspn(b, "_");
+    return tolower((unsigned char)*a) == tolower((unsigned char)*b) &&
+           (*a == '\0' || is_alike(a + 1, b + 1));
+}
+
+/* Returns the field or column that a type with this name would hide, or NULL. */
+static const char *hidden_by(const char *name)
+{
+    static const char *const others[] = { "schemaError", TEMPLATE_OWN_FIELDS };
+
+    for (unsigned i = 0; i < event_members(); i++)
+        if (is_alike(name, event_member_name(i)))
+            return event_member_name(i);
+    for (unsigned i = 0; i < ENVELOPE_MEMBERS; i++)
+        if (is_alike(name, envelope_member_name[i]))
+            return envelope_member_name[i];
+    for (unsigned i = EVENT_COLUMN_TIME; i < EVENT_COLUMNS_END; i++)
+        if (is_alike(name, event_column(i)->name))
+            return event_column(i)->name;
+    for (size_t i = 0; i < sizeof others / sizeof *others; i++)
+        if (is_alike(name, others[i]))
+            return others[i];
+    return NULL;
+}
+
+/* The lowest number that has never had an event, and has no name and no settings; or 0. */
+static uint32_t unused_number(struct asked *a, const struct settings *s)
+{
+    struct cluster_status status;
+    struct settings fresh;
+
+    settings_init(&fresh);
+    cluster_status(a->p->cluster, &status);
+    for (uint32_t t = SETTINGS_CUSTOM_MIN; t < SETTINGS_TYPES; t++) {
+        if (!s->known[t] && status.events_by_type[t] == 0 && s->retention_type_days[t] == 0 &&
+            s->durability[t] == fresh.durability[t] &&
+            memcmp(&s->policy.type[t], &fresh.policy.type[t], sizeof s->policy.type[t]) == 0)
+            return t;
+    }
+    return 0;
+}
+
+/* Returns the number of the type that has the name, or is to get it. chosen may be 0. */
+static int find_type(struct asked *a, struct revision *c, uint32_t chosen)
+{
+    const char *const name = a->request->name, *const hidden = hidden_by(name);
+    const int known = settings_type(&c->settings, name);
+    const bool is_named = known >= (int)SETTINGS_CUSTOM_MIN && !isdigit((unsigned char)name[0]);
+    const uint32_t type = chosen ?: is_named ? (uint32_t)known : unused_number(a, &c->settings);
+
+    if (hidden != NULL)
+        return asked_refuse(a, -EINVAL,
+                            "a type with a schema cannot be called %s, because events or templates "
+                            "have the field %s: choose another name",
+                            name, hidden);
+    if (is_named && type != (uint32_t)known)
+        return asked_refuse(a, -EINVAL, "the type %s has the number %d, not %u", name, known, type);
+    if (is_named)
+        return known;
+    if (type == 0)
+        return asked_refuse(a, -ENOSPC,
+                            "all numbers for types have been used: choose one without "
+                            "a name, with --number");
+    snprintf(c->naming.key, sizeof c->naming.key, "type.%s", name);
+    snprintf(c->naming.value, sizeof c->naming.value, "%u", type);
+    return settings_check(&c->settings, c->naming.key, c->naming.value, a->error) ?: (int)type;
+}
+
+/* --- the next revision ------------------------------------------------------------------------ */
+
+static int read_stored(struct asked *a, struct revision *c, int type)
+{
+    const char *json = type > 0 ? formats_schema(&a->rules, (uint32_t)type) : NULL;
+
+    return json != NULL ? schema_read(&c->stored, json, a->error) : 0;
+}
+
+static int make_set(struct asked *a, struct revision *c)
+{
+    struct schema *draft = NULL;
+    int type = 0, e = schema_read(&draft, a->request->text, a->error);
+
+    if (e == 0 && (schema_is_deleted(draft) || strcmp(schema_name(draft), a->request->name) != 0))
+        e = asked_refuse(a, -EINVAL, "that is no schema for the type %s", a->request->name);
+    if (e == 0 && (type = find_type(a, c, draft->type)) < 0)
+        e = type;
+    if (e == 0)
+        e = read_stored(a, c, type)
+                ?: schema_evolve(&c->next, (uint32_t)type, c->stored, draft, NULL, a->error);
+    free(draft);
+    return e;
+}
+
+/* Is the name a key of the definition's JSON, or a part of a path in a key or in a template? */
+static bool names_fields(const char *json, size_t bytes, const char *name)
+{
+    const char *const end = json + bytes;
+    const size_t n = strlen(name);
+
+    for (const char *at = json + 1; (at = memmem(at, (size_t)(end - at), name, n)) != NULL; at++) {
+        const char *before = at - 1, *after = at + n;
+
+        while (after < end && *after == ' ')
+            after++;
+        while (before > json && *before == ' ')
+            before--;
+        if (end - after < 2 || strchr("\"{.", *before) == NULL)
+            continue;
+        if (*after == '.')
+            after += strcspn(after, "\"}");
+        if (end - after >= 2 && (memcmp(after, "\":", 2) == 0 || memcmp(after, "}}", 2) == 0))
+            return true;
+    }
+    return false;
+}
+
+static int make_delete(struct asked *a, struct revision *c)
+{
+    const char *const name = a->request->name;
+    const int e = read_stored(a, c, settings_type(&c->settings, name));
+
+    if (e < 0)
+        return e;
+    if (c->stored == NULL || schema_is_deleted(c->stored) || strcmp(schema_name(c->stored), name))
+        return asked_refuse(a, -ENOENT, "the type %s has no schema", name);
+    for (const sluice_v1_RuleState *r = a->rules.rule; r < a->rules.rule + a->rules.n; r++) {
+        if (names_fields(rules_definition(&a->rules, r), r->definition_bytes, name))
+            return asked_refuse(a, -EBUSY,
+                                "the rule %s names fields of %s: change or delete it first",
+                                r->name, name);
+    }
+    c->next = schema_deleted(c->stored);
+    return c->next != NULL ? 0 : -ENOMEM;
+}
+
+static int make_change(struct asked *a, struct revision *c)
+{
+    const bool sets = a->request->kind == KIND(SCHEMA_SET);
+    int e = pipeline_settings(a->p, &c->settings) ?: sets ? make_set(a, c) : make_delete(a, c);
+
+    if (e == 0 && (e = schema_write(c->entry.definition, c->next)) == -EMSGSIZE)
+        return asked_refuse(a, e,
+                            "%s is too large: a schema has at most %u bytes, with what was removed",
+                            a->request->name, SCHEMA_BYTES_MAX);
+    if (e < 0)
+        return e;
+    if (!formats_have_room(a->rules.schemas, a->rules.schemas_bytes,
+                           formats_schema_key(c->next->type).text, strlen(c->entry.definition)))
+        return asked_refuse(a, -ENOSPC, "all schemas together have at most %u KiB",
+                            CLUSTER_SCHEMAS_BYTES >> 10);
+    c->entry.kind =
+        sets ? sluice_v1_RuleChange_Kind_SCHEMA_SET : sluice_v1_RuleChange_Kind_SCHEMA_DELETE;
+    a->answer.unchanged = c->stored != NULL && c->stored->revision == c->next->revision;
+    return 0;
+}
+
+/* --- committing ------------------------------------------------------------------------------- */
+
+/* Returns 1 if another operator's change came first. */
+static int commit(struct asked *a, struct revision *c)
+{
+    struct rule_entry entry;
+    int64_t index = 0;
+
+    _Static_assert(LOG_ERROR_BYTES <= ADMIN_ERROR_BYTES, "the sentence fits");
+    if (c->naming.key[0] != '\0')
+        index = pipeline_commit_setting(a->p, a->epoch, &c->naming, a->asker, a->error);
+    if (index == -EAGAIN)
+        return asked_look_again(a) ?: 1;
+    asked_begin_entry(a, &c->entry, &entry);
+    if (index < 0 || (index = asked_commit(a, &entry)) < 0 || (index = asked_look_again(a)) < 0)
+        return (int)index;
+    return strcmp(formats_schema(&a->rules, c->next->type) ?: "", c->entry.definition) != 0;
+}
+
+static int put_schema(struct asked *a, struct revision *c, const struct schema *s)
+{
+    const int e = s != NULL ? schema_write(c->listed.definition, s) : 0;
+
+    if (s != NULL && e == 0)
+        asked_put(a, sluice_v1_RuleResponse_rules_tag, sluice_v1_RuleListed_fields, &c->listed);
+    return e;
+}
+
+int schema_change(struct asked *a)
+{
+    const int lacking = cluster_lacking(a->p->cluster, PEER_VERSION_DEFAULTS);
+    int e = 1;
+
+    if (lacking < 0)
+        return asked_refuse(a, lacking, "this node is being stopped");
+    if (lacking > 0)
+        return asked_refuse(a, -EOPNOTSUPP, "%s: earlier releases do not know schemas",
+                            cluster_lack((uint32_t)lacking).text);
+    for (unsigned i = 0; e == 1 && i < TRIES; i++) {
+        struct revision *c = calloc(1, sizeof *c);
+
+        if (c == NULL)
+            return -ENOMEM;
+        e = make_change(a, c);
+        if (e == 0 && !a->request->dry_run && !a->answer.unchanged)
+            e = commit(a, c);
+        if (e == 0)
+            e = put_schema(a, c, c->next) ?: put_schema(a, c, c->stored);
+        free(c->stored);
+        free(c->next);
+        free(c);
+    }
+    return e == 1 ? asked_refuse(a, -EAGAIN, "other operators are changing schemas, too: ask again")
+                  : e;
+}
