@@ -148,6 +148,7 @@ static void page_check(struct limit *l, size_t n)
     { "groups of dead letters (`dead_letter_groups`)", CLUSTER_LETTER_ROWS_MAX, "", 0, false },    \
     { "your own mappings (`mappings`)", FORMATS_MAX, "", 0, false },                               \
     { "all mappings (`mapping_bytes`)", CLUSTER_FORMATS_BYTES, "bytes", 0, false },                \
+    { "all schemas (`schema_bytes`)", CLUSTER_SCHEMAS_BYTES, "bytes", 0, false },                  \
     { "your own types (`types`)", SETTINGS_TYPES - SETTINGS_CUSTOM_MIN, "", 0, false },            \
     { "networks in the policy (`networks`)", SETTINGS_SOURCES_MAX, "", 0, false },                 \
     { "nodes of a cluster (`members`)", CLUSTER_MEMBERS_MAX, "", 0, false },                       \

@@ -29,7 +29,7 @@ enum { ENUM_VALUE = 2, VALUE_NUMBER = 2 };
 struct type {
     char name[FULL_NAME_BYTES]; /* with a point at its beginning */
     struct field is, syntax;
-    bool is_enum, is_map_entry;
+    bool is_enum, is_nested, is_map_entry;
     bool is_open;                       /* it is being expanded */
     const struct schema_field *used_by; /* an enum's first field, whose values the others share */
 };
@@ -113,7 +113,7 @@ static int join(struct reading *r, char ret[FULL_NAME_BYTES], const char *scope,
 static int list_types(struct reading *r, struct field in, uint32_t tag, bool are_enums,
                       const char *scope, struct field syntax)
 {
-    struct type t = { .syntax = syntax, .is_enum = are_enums };
+    struct type t = { .syntax = syntax, .is_enum = are_enums, .is_nested = in.tag != SET_FILE };
     int e = 0;
 
     for (struct field_walk w = walk(in); e == 0 && next(r, &w, tag, &t.is);) {
@@ -159,13 +159,14 @@ static bool is_users_message(const struct type *t)
     return !t->is_enum && !t->is_map_entry && !is_well_known(t->name);
 }
 
-/* Does the name end with the one that the user has given? NULL is the end of all. */
+/* Does the name end with the one that the user has given? NULL fits all that are not nested. */
 static bool ends_with(const struct type *t, const char *end)
 {
     const size_t bytes = strlen(t->name), n = end != NULL ? strlen(end) : 0;
 
-    return end == NULL ||
-           (n < bytes && t->name[bytes - n - 1] == '.' && strcmp(t->name + bytes - n, end) == 0);
+    return end == NULL ? !t->is_nested
+                       : (n < bytes && t->name[bytes - n - 1] == '.' &&
+                          strcmp(t->name + bytes - n, end) == 0);
 }
 
 /* Appends the messages with this end to the sentence. */
@@ -213,7 +214,7 @@ static int find_message(struct reading *r, const char *name, struct type **ret)
     if (all == 0)
         return REFUSE(r, "the file has no message");
     if (found > 1)
-        REFUSE(r, "name one of the messages");
+        REFUSE(r, "name one of these messages:");
     else if (all <= NAMES_LISTED)
         REFUSE(r, "there is no message %.100s; the file has", name);
     else

@@ -234,9 +234,10 @@ static int merge_type(struct merge *m, const struct schema_field *f, struct pair
                     was, now);
     if (p.was->is_removed)
         tell(m, 0, f, "is back, as %s", now);
-    else if (p.was->kind != p.now->kind || p.was->label != p.now->label)
-        tell(m, 0, f, "changes from %s to %s", was,
-             p.now->oneof != 0 ? "a member of a oneof" : now);
+    else if (p.was->kind != p.now->kind ||
+             (p.was->label != p.now->label && p.was->oneof == 0 && p.now->oneof == 0) ||
+             schema_is_list(p.was) != schema_is_list(p.now))
+        tell(m, 0, f, "changes from %s to %s", was, now);
     return 0;
 }
 
@@ -262,17 +263,22 @@ static unsigned oneof_key(struct pair p, struct pair in)
 static int merge_oneof(struct merge *m, struct schema_field *f, struct pair p, struct pair in)
 {
     const unsigned key = oneof_key(p, in);
+    const struct schema_field *left = NULL; /* it was in the same oneof, and is in another now */
     uint8_t highest = 0;
 
     for (const struct schema_field *other = f->parent + 1; key != 0 && other < f; other++) {
         const struct pair q = m->source[other - m->s->field];
+        const bool were_together =
+            p.was != NULL && q.was != NULL && p.was->oneof != 0 && p.was->oneof == q.was->oneof;
 
         if (other->parent != f->parent || other->oneof == 0)
             continue;
         highest = other->oneof > highest ? other->oneof : highest;
-        if (oneof_key(q, in) != key)
+        if (oneof_key(q, in) != key) {
+            left = were_together ? other : left;
             continue;
-        if (p.was != NULL && q.was != NULL && (p.was->oneof == 0 || p.was->oneof != q.was->oneof))
+        }
+        if (p.was != NULL && q.was != NULL && !were_together)
             return tell(m, -EINVAL, f,
                         "cannot be in one oneof with %s, because stored events may have both",
                         other->name);
@@ -280,7 +286,9 @@ static int merge_oneof(struct merge *m, struct schema_field *f, struct pair p, s
     }
     if (key != 0 && f->oneof == 0)
         f->oneof = highest + 1;
-    if (p.was != NULL && p.was->oneof != f->oneof && !m->has_changed)
+    if (left != NULL)
+        tell(m, 0, f, "is no longer in one oneof with %s", left->name);
+    else if (p.was != NULL && (p.was->oneof != 0) != (f->oneof != 0))
         tell(m, 0, f, f->oneof != 0 ? "joins a oneof" : "leaves its oneof");
     return 0;
 }

@@ -273,7 +273,6 @@ static int format_test(const struct format_options *o)
                               o->csv || mapping_is_for_csv(m)) < 0
                  ? cli_error(CLI_NEGATIVE, "%s: %s", path, f->error)
                  : body_test(f, path);
-    type_names_from(NULL);
     mapped_file_close(f);
     if (in != NULL && in != stdin)
         fclose(in);

@@ -12,12 +12,14 @@
 #include "cli/common/cli.h"
 #include "cli/common/subcommand.h"
 #include "cli/common/text_file.h"
+#include "cli/common/type_names.h"
 
 static const char about[] =
     "sluice pattern SUBCOMMAND [options]\n"
     "\n"
     "Tests event patterns, which have the syntax of Amazon EventBridge. Needs no\n"
-    "node. See docs/reference/patterns.md for the operators, and\n"
+    "node, except to check the fields of schemas.\n"
+    "See docs/reference/patterns.md for the operators, and\n"
     "docs/reference/events.md for the fields.\n";
 
 static const char examples[] =
@@ -43,7 +45,7 @@ static const struct flag flags[] = {
 static const struct command_line command = {
     .name = "pattern",
     .about = about,
-    .flags = { flags, CLI_LOCAL_FLAGS },
+    .flags = { flags, CLI_FLAGS },
     .more = examples,
     .arguments = true,
 };
@@ -134,6 +136,8 @@ static int run(const struct pattern_options *o, const char *what)
         return cli_usage("--event FILE is missing");
     if (!check && strcmp(o->pattern, "-") == 0 && strcmp(o->event, "-") == 0)
         return cli_usage("only one of the two can come from standard input");
+    if (check)
+        type_names_from(&o->common);
     rc = text_file_read(&text, o->pattern, PATTERN_BYTES_MAX, CLI_USAGE);
     if (rc == CLI_OK) {
         int compiled = pattern_compile(&p, text.data, text.bytes,
@@ -164,6 +168,7 @@ static const struct subcommand commands[] = {
       .about = "Tests whether an event matches a pattern. To see why, use\n"
                "`sluice pattern explain`.\n",
       .options = "pattern|event",
+      .shared = "json",
       .examples = "  sluice pattern test --pattern large-trades.json --event event.json\n",
       .exits = "0 match, 1 no match, 2 usage or an invalid pattern, 4 the event is\n"
                "not a JSON object or cannot be read" },
@@ -174,6 +179,7 @@ static const struct subcommand commands[] = {
       .about = "Shows for each condition of a pattern whether the event meets it, and with\n"
                "which value.\n",
       .options = "pattern|event",
+      .shared = "json",
       .examples =
           "  echo '{\"price\": 187.5}' | sluice pattern explain --pattern p.json --event -\n",
       .exits = "0 match, 1 no match, 2 usage or an invalid pattern, 4 the event is\n"
@@ -183,7 +189,8 @@ static const struct subcommand commands[] = {
       .args = { 0, 0, TAKES },
       .summary = "validates a pattern for use on stored events",
       .about = "Validates a pattern for rules, subscriptions and queries. It also rejects\n"
-               "fields that Sluice's events do not have, which catches misspellings.\n",
+               "fields that Sluice's events do not have, which catches misspellings. It asks a\n"
+               "node only about other names, which may be those of a schema.\n",
       .options = "pattern",
       .examples = "  sluice pattern check --pattern large-trades.json\n",
       .exits = "0 valid, 2 usage or an invalid pattern" },

@@ -55,7 +55,8 @@ static int add_folder(void *member, const char *name, const char *value)
 #define FLAG_STRUCT struct schema_options
 static const struct flag flags[] = {
     { "proto-path", "DIR", FLAG_CALL(folders, add_folder, .letter = 'I'),
-      "where protoc looks for imports, before the folder of FILE;\ncan be repeated" },
+      "where protoc looks for imports, before the folder of FILE\nand the current one; can be "
+      "repeated" },
     { "number", "N", FLAG_NUMBER(number, SETTINGS_CUSTOM_MIN, SETTINGS_TYPES - 1),
       "the number of a new type, from 64 to 127; by default, the\nlowest one that was never used" },
     { "dry-run", NULL, FLAG_BOOL(dry_run), "only check the schema, and show what would change" },
@@ -173,7 +174,7 @@ static int schema_show(const struct schema_options *o)
 
 /* --- the draft -------------------------------------------------------------------------------- */
 
-/* protoc names a file by the first folder that has it, so the file's own folder comes last. */
+/* protoc names a file by the first folder that has it, so the user's folders come first. */
 static int run_protoc(const struct schema_options *o, const char *path, struct program_output *ret)
 {
     char *words[2 * FOLDERS_MAX + 8] = { "protoc", "--include_imports", "-o/dev/stdout" };
@@ -190,6 +191,7 @@ static int run_protoc(const struct schema_options *o, const char *path, struct p
         words[n++] = (char *)o->folders.at[i];
     }
     words[n++] = folder;
+    words[n++] = "-I.";
     words[n++] = file;
     program_run(ret, words, PROTOC_MS_MAX);
     if (ret->code < 0)

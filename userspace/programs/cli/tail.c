@@ -305,10 +305,8 @@ static int run(struct tail_options *o, struct admin_request *r)
         if (rc == CLI_OK)
             rc = read_point(&q->common);
     }
-    type_names_from(&q->common);
     if (rc == CLI_OK)
         rc = print_tail(o, r, &is_in_doubt);
-    type_names_from(NULL);
     /* The node may have fallen behind while the tail ran. */
     if (rc == CLI_OK && !o->no_follow && q->to != NULL && clock_unix_ns() >= q->request.to_ns)
         rc = read_point(&q->common);

@@ -135,7 +135,7 @@ static void on_settings(void *arg, const struct settings *settings)
     atomic_store(&p->tree_setting, settings->audit_tree);
     audit_record_reads(settings->audit_reads != 0);
     if (policy_publish(p, settings) < 0)
-        pipeline_fail(arg, "settings: out of memory");
+        pipeline_fail(arg, "settings: out of memory, or a stored schema cannot be read");
     jobs_tell(JOB_ON_SETTINGS);
 }
 

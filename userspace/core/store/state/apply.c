@@ -284,16 +284,14 @@ static void store_close(void *arg)
     tell_rules(s);
     s->loaded_index = s->content_index = s->log_first = s->lost = s->event_ns_max = 0;
     s->applied_index = 0;
-    s->have_hash_key = s->settings_told = false;
+    s->have_hash_key = s->settings_told = s->ahead.is_read = false;
 }
 
 /* Gives admission the settings at the log's end, unless it still has those from before a close. */
 static void look_ahead(struct store *s)
 {
-    const bool was_ahead = settings_ahead_get(s) != NULL;
-
     settings_ahead_read(s);
-    if (s->settings_told && (was_ahead || settings_ahead_get(s) != NULL))
+    if (s->settings_told)
         tell_settings(s);
 }
 
@@ -654,9 +652,10 @@ int store_init(struct store **ret, const struct store_config *config)
     *ret = s;
     s->wake.fd = s->look_up_wake.fd = -1;
     s->rules = malloc(sizeof *s->rules); /* most of it is never touched */
+    s->ahead.rules = malloc(sizeof *s->rules);
     s->gaps = malloc(sizeof *s->gaps);
     s->loads = calloc(1, sizeof *s->loads);
-    if (s->rules == NULL || s->gaps == NULL || s->loads == NULL)
+    if (s->rules == NULL || s->ahead.rules == NULL || s->gaps == NULL || s->loads == NULL)
         return -ENOMEM;
     cluster_rules_clear(s->rules);
     cluster_gaps_clear(s->gaps);
@@ -682,6 +681,7 @@ void store_fini(struct store *s)
         free(list);
     }
     free(s->rules);
+    free(s->ahead.rules);
     free(s->gaps);
     free(s->loads);
     free(s);

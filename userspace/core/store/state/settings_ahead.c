@@ -32,9 +32,11 @@ void settings_ahead_read(struct store *s)
     int e;
 
     s->ahead.index = 0;
+    s->ahead.is_read = true;
     if (s->config.log_dir == NULL || known >= s->log_end)
         return;
     s->ahead.settings = s->settings;
+    rules_copy(s->ahead.rules, s->rules);
     e = log_reader_open(&reader, s->config.log_dir);
     if (e == 0)
         log_reader_bound(reader, s->log_end); /* only this thread cuts the log */
@@ -45,6 +47,10 @@ void settings_ahead_read(struct store *s)
         e = log_reader_get(reader, i, NULL, LOG_RECORD_BYTES_MAX, &r, &payload);
         if (e == 0 && r.type == LOG_SETTING)
             e = take_change(&s->ahead, &r, payload);
+        if (e == 0 && r.type == LOG_RULES && rules_apply(s->ahead.rules, &r, payload)) {
+            s->ahead.index = r.index;
+            s->ahead.term = r.term;
+        }
     }
     log_reader_close(reader);
     if (e < 0)
@@ -67,4 +73,9 @@ bool settings_ahead_expire(struct store *s, uint64_t index, uint64_t term)
 const struct settings *settings_ahead_get(const struct store *s)
 {
     return s->ahead.index != 0 ? &s->ahead.settings : NULL;
+}
+
+const struct cluster_rules *settings_ahead_schemas(const struct store *s)
+{
+    return !s->ahead.is_read ? NULL : s->ahead.index != 0 ? s->ahead.rules : s->rules;
 }

@@ -1,5 +1,5 @@
 /*
- * settings_ahead.h - the settings at the end of the local log, by which a restarted member admits
+ * settings_ahead.h - the settings and schemas at the end of the local log, by which a restarted member admits
  * events until it knows what is committed (docs/design/datagram-queue.md#a-start-without-a-leader).
  *
  * Thread:  the cluster thread's.
@@ -10,11 +10,14 @@
 
 #include "config/settings/settings.h"
 
+struct cluster_rules;
 struct store;
 
 struct settings_ahead {
     uint64_t index, term; /* of the last change; index 0: the store's settings are in force */
     struct settings settings;
+    struct cluster_rules *rules; /* for their schemas */
+    bool is_read;                /* since the store was closed */
 };
 
 /* Copies the store's settings, and makes the log's changes that the store has not applied yet. */
@@ -26,5 +29,8 @@ bool settings_ahead_expire(struct store *s, uint64_t index, uint64_t term);
 
 /* Returns the copy, or NULL. It may have uncommitted changes, so nothing may be deleted by it. */
 const struct settings *settings_ahead_get(const struct store *s);
+/* The rules whose schemas are in force: the copy's, or the store's. NULL: the store is being
+ * opened, and its schemas may be older than those that readers have seen. */
+const struct cluster_rules *settings_ahead_schemas(const struct store *s);
 
 #endif

@@ -114,13 +114,15 @@ static void fetch_schemas(void)
     cli_kept_error = kept;
     schemas_asked_ns = clock_monotonic_ns();
     if (rc != CLI_OK && !is_denied && !has_answer_or_said)
-        cli_error(CLI_OK, "the schemas are not known, so bodies are not decoded: %s", error);
+        cli_error(CLI_OK, "the schemas of your own types are not known: %s", error);
     has_answer_or_said = true;
 }
 
 void type_names_from(const struct cli_options *o)
 {
-    from = o;
+    static struct cli_options copy;
+
+    from = o != NULL ? memcpy(&copy, o, sizeof copy) : NULL;
     asked_ns = 0;
     is_asking_thread = true;
     schemas_fetch_with(fetch_schemas);
@@ -133,6 +135,8 @@ const char *type_name(unsigned type)
 
     if (type < SETTINGS_CUSTOM_MIN || type >= SETTINGS_TYPES)
         return NULL;
+    if (from == NULL && schemas_of_type(type) != NULL)
+        return schema_name(schemas_of_type(type));
     if (known.name[type][0] == '\0' && from != NULL &&
         (asked_ns == 0 || now_ns - asked_ns > ASK_AGAIN_NS)) {
         asked_ns = now_ns;

@@ -17,11 +17,11 @@ int type_names_fetch(const struct cli_options *o, struct settings *ret);
 int type_names_schemas(const struct cli_options *o);
 
 /* The daemon that type_name() and schemas_now() ask, the latter at most every few seconds and only
- * in this thread. Borrowed as long as they are called. */
+ * in this thread. NULL: none. */
 void type_names_from(const struct cli_options *o);
 
 /* The name of a type of 64 and above, or NULL. Asks the daemon for a number without a known name,
- * but not again within a few seconds. */
+ * but not again within a few seconds. Without a daemon, only types with a schema have names. */
 const char *type_name(unsigned type);
 
 /* Asks the node for the settings envelope.*, before events are printed in their envelope. */

@@ -1,6 +1,6 @@
 /*
  * state_dir.c - finds the newest stored state of a data directory, a backup or a bucket, and
- * follows the withdrawals, prunes, gaps and settings of queries from there through the records.
+ * follows the withdrawals, prunes, gaps, schemas and settings of queries from there through the records.
  */
 #include "cli/files/state_dir.h"
 
@@ -20,9 +20,12 @@
 #include "cluster/read/sealed.h"
 #include "cluster/snapshot/checkpoint.h"
 #include "cluster/wire/peer_frame.h"
+#include "query/engine/parts.h"
 #include "query/index/state.h"
+#include "schema/schemas.h"
 #include "store/gaps/list.h"
 #include "store/gaps/gaps.h"
+#include "store/rules/rules.h"
 #include "store/state/saved.h"
 
 #define RESTORED_NOTE "restored.json"
@@ -60,18 +63,23 @@ struct known {
     enum bars_conditions conditions;
     sluice_v1_Genesis genesis; /* has the version of the last finished upgrade */
     uint64_t begins;
-    struct cluster_gaps *gaps; /* borrowed; NULL: they are not wanted */
+    struct cluster_gaps *gaps;   /* borrowed; NULL: they are not wanted */
+    struct cluster_rules *rules; /* the same; only their schemas are complete */
 };
 
 /* What the caller needs, which decides whether a note may stand in for the records before it. */
-enum need { NEED_WITHDRAWN, NEED_GAPS, NEED_RUNS, NEED_SETTINGS };
+enum need { NEED_WITHDRAWN, NEED_GAPS, NEED_RUNS, NEED_SETTINGS, NEED_SCHEMAS };
 
 static void move_to(struct known *at, uint64_t index, struct withdrawn *list, uint64_t begins)
 {
     free(at->list);
-    *at = (struct known){ .index = index, .list = list, .begins = begins, .gaps = at->gaps };
+    *at = (struct known){
+        .index = index, .list = list, .begins = begins, .gaps = at->gaps, .rules = at->rules
+    };
     if (at->gaps != NULL)
         cluster_gaps_clear(at->gaps);
+    if (at->rules != NULL)
+        cluster_rules_clear(at->rules);
 }
 
 static void take_query_setting(struct known *at, const sluice_v1_Setting *s)
@@ -90,6 +98,8 @@ static void take_state(struct known *at, struct cluster_checkpoint *k)
         move_to(at, k->message.index, list, k->message.begins.index);
         if (at->gaps != NULL)
             gaps_copy(at->gaps, &k->gaps);
+        if (at->rules != NULL)
+            rules_copy(at->rules, &k->rules);
         at->genesis = k->message.genesis;
         for (uint32_t i = 0; i < k->settings; i++)
             take_query_setting(at, &k->setting[i]);
@@ -115,9 +125,12 @@ static bool has_digest(struct log_reader *reader, uint64_t index, const char *di
     return e == 0 && digest != NULL && strcmp(hex_put(hex, found, sizeof found), digest) == 0;
 }
 
-/* A note of an earlier release lacks members, and so says too little. */
+/* A note of an earlier release lacks members, and so says too little. But such a release had no
+ * schemas. */
 static bool note_suffices(const json_t *note, enum need need, bool is_at_end)
 {
+    if (need == NEED_SCHEMAS)
+        return !json_is_false(json_object_get(note, "noSchemas"));
     if (need == NEED_WITHDRAWN)
         return json_is_true(json_object_get(note, "noneWithdrawn")) &&
                json_is_integer(json_object_get(note, "begins"));
@@ -214,6 +227,8 @@ static int take_records(struct known *at, struct log_reader *reader, uint64_t la
             e = block_view(&view, payload, record.payload_bytes);
         if (e == 0 && at->gaps != NULL)
             gaps_apply(at->gaps, NULL, &record, payload);
+        if (e == 0 && at->rules != NULL && record.type == LOG_RULES)
+            rules_apply(at->rules, &record, payload);
         if (e == 0 && record.type == LOG_BEGINS)
             e = take_begins(at, &record, payload);
         if (e == 0 && record.type == LOG_SETTING)
@@ -247,6 +262,18 @@ static int follow(struct known *at, const char *log, uint64_t last, enum need ne
     log_reader_close(reader);
     if (dir >= 0)
         close(dir);
+    return e;
+}
+
+int state_dir_last(const char *log, uint64_t *ret)
+{
+    struct parts *parts;
+    int e = parts_open(&parts, log, false);
+
+    if (e == 0) {
+        e = parts_find_time(parts, UINT64_MAX, UINT64_MAX, ret);
+        parts_close(parts);
+    }
     return e;
 }
 
@@ -296,8 +323,29 @@ int state_dir_conditions(const char *log, uint64_t last, enum bars_conditions *r
     return e;
 }
 
+/* The caller frees the rules in every case. */
+static int read_schemas(const char *log, uint64_t last, struct cluster_rules **ret)
+{
+    struct known at = { .rules = *ret = cli_alloc(sizeof **ret) };
+    const int e = follow(&at, log, last, NEED_SCHEMAS);
+
+    free(at.list);
+    return e;
+}
+
+int state_dir_publish_schemas(const char *log, uint64_t last)
+{
+    struct cluster_rules *rules;
+    const int e = read_schemas(log, last, &rules);
+    const int published = schemas_publish(rules->schemas, rules->schemas_bytes);
+
+    free(rules);
+    return e ?: published;
+}
+
 struct state_note state_dir_make_note(const char *log, uint64_t last)
 {
+    struct cluster_rules *rules;
     struct cluster_gaps *g = cli_alloc(sizeof *g);
     struct state_note note = { 0 };
     struct withdrawn *list;
@@ -308,6 +356,8 @@ struct state_note state_dir_make_note(const char *log, uint64_t last)
         note.none_missing = gaps_count(g, &(struct gaps_question){ .from_ns = 0 }) == 0;
         note.none_tracked = note.none_missing && g->counts.runs == 0 && g->feeds == 0;
     }
+    note.no_schemas = read_schemas(log, last, &rules) == 0 && rules->schemas_bytes == 0;
+    free(rules);
     free(list);
     free(g);
     return note;
@@ -318,6 +368,7 @@ void state_dir_put_note(json_t *to, const struct state_note *note)
     json_object_set_new(to, "noneWithdrawn", json_boolean(note->none_withdrawn));
     json_object_set_new(to, "noneTracked", json_boolean(note->none_tracked));
     json_object_set_new(to, "noneMissing", json_boolean(note->none_missing));
+    json_object_set_new(to, "noSchemas", json_boolean(note->no_schemas));
     json_object_set_new(to, "begins", json_integer((json_int_t)note->begins));
 }
 

@@ -17,8 +17,12 @@ struct state_note {
     bool none_withdrawn;
     bool none_tracked; /* no producer, stream or feed */
     bool none_missing; /* no gap is open or accepted */
-    uint64_t begins;   /* the records before this one are pruned; 0: none are */
+    bool no_schemas;
+    uint64_t begins; /* the records before this one are pruned; 0: none are */
 };
+
+/* Finds the log's last record, or 0. Returns 0 or a negative errno. */
+int state_dir_last(const char *log, uint64_t *ret);
 
 /* Finds the withdrawals that are in force at the record `last`, and the record before which the
  * log is pruned, or 0. Returns 0, or a negative errno of the log's reader; both then are as they
@@ -32,6 +36,9 @@ int state_dir_gaps(const char *log, uint64_t last, bool with_runs, struct cluste
 int state_dir_zone(const char *log, uint64_t last, struct cluster_zone *ret);
 /* The same for the setting bars.conditions. */
 int state_dir_conditions(const char *log, uint64_t last, enum bars_conditions *ret);
+/* Publishes the schemas at that record (schema/schemas.h), or after an error those found so far.
+ * In a backup that has schemas, this reads all records. */
+int state_dir_publish_schemas(const char *log, uint64_t last);
 
 /* Makes the note for a copy that ends at that record. It says nothing if the log is unreadable. */
 struct state_note state_dir_make_note(const char *log, uint64_t last);

@@ -13,11 +13,9 @@
 #include "cli/files/log_dir.h"
 #include "cli/files/state_dir.h"
 #include "query/answer/answer.h"
-#include "query/engine/parts.h"
 
 int zone_dir_read(const struct times_source *source, struct cluster_zone *ret)
 {
-    struct parts *parts = NULL;
     char log[PATH_MAX];
     uint64_t last = 0;
     const int rc = log_dir_or_bucket(source->dir, source->common->config, log);
@@ -25,11 +23,7 @@ int zone_dir_read(const struct times_source *source, struct cluster_zone *ret)
 
     if (rc != CLI_OK)
         return rc;
-    e = parts_open(&parts, log, false);
-    if (e == 0) {
-        e = parts_find_time(parts, UINT64_MAX, UINT64_MAX, &last);
-        parts_close(parts);
-    }
+    e = state_dir_last(log, &last);
     if (e == 0 && last == 0)
         return cli_error(CLI_REFUSED, "%s: there is no log", log);
     e = e ?: state_dir_zone(log, last, ret);

@@ -102,6 +102,5 @@ int get_main(int argc, char **argv)
         return rc;
     type_names_from(&o);
     rc = cli_answer(&o, &r, print, &o);
-    type_names_from(NULL);
     return cli_finish(rc);
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "cli/common/incomplete.h"
+#include "cli/common/type_names.h"
 #include "cli/files/log_dir.h"
 #include "cli/files/state_dir.h"
 #include "cli/query/query.h"
@@ -44,7 +45,7 @@ static int on_vectors(void *arg, const struct event_vectors *events)
 
 static int on_count(void *arg, const sluice_v1_QueryCount *count)
 {
-    return query_print_count(before_row(arg), count, NULL);
+    return query_print_count(before_row(arg), count, type_name);
 }
 
 static int on_bar(void *arg, const struct bar_out *bar)

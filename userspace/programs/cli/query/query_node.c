@@ -187,9 +187,7 @@ int query_node(struct query_options *o)
         return rc;
     ask = cli_alloc(sizeof *ask);
     make_request(ask, o);
-    type_names_from(&o->common);
     rc = cli_answers(&o->common, ask, on_response, &r);
-    type_names_from(NULL);
     free(ask);
     event_copy_fini(&r.quote);
     if (r.result == -EDOM)

@@ -16,6 +16,7 @@
 #include "cli/common/times.h"
 #include "cli/common/type_names.h"
 #include "cli/common/where.h"
+#include "cli/files/schema_dir.h"
 #include "cli/files/zone_dir.h"
 #include "config/settings/settings.h"
 #include "query/market/market.h"
@@ -186,6 +187,8 @@ static int read_types(struct query_options *o)
             rc = type_names_fetch(&o->common, settings);
             type = settings_type(settings, name);
         }
+        for (int own = SETTINGS_CUSTOM_MIN; type < 0 && o->dir && own < (int)SETTINGS_TYPES; own++)
+            type = strcmp(type_name((unsigned)own) ?: "", name) == 0 ? own : type;
         all_others |= type == sluice_v1_EventType_OTHER;
         if (rc == CLI_OK && type < 0)
             rc = read_other_type(o, o->type[i]);
@@ -285,7 +288,10 @@ int query_options_end(struct query_options *o)
     }
     if (o->dir != NULL && (o->common.barrier || o->common.lag_s_max > 0))
         return cli_usage("--barrier and --max-lag-s are for a node, not for --dir");
+    type_names_from(o->dir == NULL ? &o->common : NULL);
     rc = read_times(o);
+    if (rc == CLI_OK && o->dir != NULL)
+        rc = schema_dir_from(o->dir, o->common.config);
     if (rc == CLI_OK)
         rc = read_types(o);
     if (rc == CLI_OK && o->format == QUERY_CHART && r->what != sluice_v1_QueryRequest_What_BARS &&

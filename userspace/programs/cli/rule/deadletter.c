@@ -29,6 +29,7 @@ static const char examples[] = "Examples:\n"
 struct letters_options {
     struct cli_options common;
     sluice_v1_RuleRequest request;
+    const char *where;
     bool all, chosen; /* --all; --rule or --where */
     bool yes;
     uint64_t printed;
@@ -48,7 +49,8 @@ static int take_where(void *options, const char *name, const char *value)
     struct letters_options *o = options;
 
     o->chosen = true;
-    return where_read(value, o->request.text, sizeof o->request.text);
+    o->where = value;
+    return CLI_OK;
 }
 
 #define FLAG_STRUCT struct letters_options
@@ -263,7 +265,6 @@ int deadletter_main(int argc, char **argv)
         return cli_usage("%s takes %s", c->is.name, c->is.args.takes);
     snprintf(o.request.event, sizeof o.request.event, "%s", event != NULL ? event : "");
     type_names_from(&o.common);
-    rc = c->run(&o);
-    type_names_from(NULL);
+    rc = where_read(o.where, o.request.text, sizeof o.request.text) ?: c->run(&o);
     return cli_finish(rc);
 }

@@ -206,6 +206,5 @@ int rule_main(int argc, char **argv)
     o.only_tries = c->run == rule_test;
     type_names_from(&o.common);
     rc = c->run(&o);
-    type_names_from(NULL);
     return cli_finish(rc);
 }

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "cli/common/times.h"
+#include "cli/common/type_names.h"
 
 static int from_read(struct suggestion *s, const char *text)
 {
@@ -76,6 +77,7 @@ int xdp_policy_suggest(const struct xdp_options *o)
     int rc;
 
     s->node = &o->common;
+    type_names_from(s->node); /* patterns may name the fields of schemas */
     has_memory = (s->sources = json_array()) != NULL;
     for (unsigned i = 0; i < SETTINGS_TYPES; i++) {
         has_memory &= (s->type[i].rules = json_array()) != NULL;

@@ -16,6 +16,7 @@
 #include "config/settings/settings_spelling.h"
 #include "config/settings/settings_zone.h"
 #include "daemon/state/operate.h"
+#include "schema/schemas.h"
 
 #define HISTORY_CHANGES_MAX 2000u             /* in one response, however large they are */
 #define HISTORY_NS_MAX      (500 * NS_PER_MS) /* no other request is answered meanwhile */
@@ -220,6 +221,24 @@ static int check_version(const struct settings_call *call, const char *key,
                      cluster_lack((uint32_t)node).text);
 }
 
+/* A schema is for one number and one name. Changes the settings. */
+static int check_schemas(struct settings *s, const sluice_v1_Setting *change,
+                         char sentence[LOG_ERROR_BYTES])
+{
+    if (strncmp(change->key, "type.", 5) != 0 || settings_apply(s, change->key, change->value) < 0)
+        return 0;
+    for (unsigned type = SETTINGS_CUSTOM_MIN; type < SETTINGS_TYPES; type++) {
+        const struct schema *schema = schemas_of_type(type);
+
+        if (schema != NULL && strcmp(s->name[type], schema_name(schema)) != 0)
+            return text_fail(sentence, LOG_ERROR_BYTES, -EBUSY,
+                             "the type %s has a schema, and so keeps its name and the number %u; "
+                             "see `sluice schema delete`",
+                             schema_name(schema), type);
+    }
+    return 0;
+}
+
 int64_t pipeline_commit_setting(struct pipeline *p, uint64_t epoch, sluice_v1_Setting *change,
                                 const struct admin_asker *asker, char sentence[LOG_ERROR_BYTES])
 {
@@ -258,7 +277,8 @@ static int64_t set(struct settings_call *call, sluice_v1_Setting *change,
     if (index == 0 && strcmp(change->key, SETTINGS_ZONE_KEY) == 0)
         index = pipeline_zone_check(change->value, sentence);
     if (index == 0)
-        index = check_version(call, change->key, sentence);
+        index = check_version(call, change->key, sentence)
+                    ?: check_schemas(&call->settings, change, sentence);
     return index ?: pipeline_commit_setting(call->p, epoch, change, asker, sentence);
 }
 

@@ -53,7 +53,7 @@ static struct mapping_set *mappings_of(struct pipeline *p)
 
 static int publish_schemas(const struct pipeline *p)
 {
-    const struct cluster_rules *t = p->store != NULL ? store_rules(p->store) : NULL;
+    const struct cluster_rules *t = p->store != NULL ? settings_ahead_schemas(p->store) : NULL;
 
     return t != NULL ? schemas_publish(t->schemas, t->schemas_bytes) : 0;
 }

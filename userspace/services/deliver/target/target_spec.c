@@ -482,7 +482,9 @@ static int log_read(struct reading *r)
     if (!is_made_of(type, LOWER DIGITS "_") || strchr(LOWER, type[0]) == NULL || strlen(type) > 31)
         return refuse(r, "log", "log needs a type's name: up to 31 small letters, digits and '_'");
     if (strcmp(type, "trade") == 0 || strcmp(type, "quote") == 0 || strcmp(type, "orderbook") == 0)
-        return refuse(r, "log", "log needs a type of your own: sluice config set type.NAME 64");
+        return refuse(
+            r, "log",
+            "log needs a type of your own: sluice config set type.NAME 64, or sluice schema set");
     r->spec->log_type = type;
     if (has(r, "schema") && !has(r, "body"))
         return refuse(r, "schema", "schema needs a body");

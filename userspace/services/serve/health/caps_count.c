@@ -104,6 +104,7 @@ void caps_count_rules(struct caps *caps, const struct cluster_rules *rules)
     caps->of[CAP_RULE_LETTER_GROUPS] = (struct cap_use){ most_rows, CLUSTER_LETTER_ROWS_MAX / 2 };
     caps->of[CAP_MAPPINGS] = (struct cap_use){ mappings, FORMATS_MAX };
     caps->of[CAP_MAPPING_BYTES] = (struct cap_use){ rules->formats_bytes, CLUSTER_FORMATS_BYTES };
+    caps->of[CAP_SCHEMA_BYTES] = (struct cap_use){ rules->schemas_bytes, CLUSTER_SCHEMAS_BYTES };
 }
 
 void caps_count_settings(struct caps *caps, const struct settings *s)

@@ -61,7 +61,8 @@ static int check_targets(struct asked *a, const struct rule_definition *d)
         if (s->kind == TARGET_LOG && pipeline_type_number(a->p, s->log_type) < 0)
             return asked_refuse(a, -EINVAL,
                                 "%s: %s: there is no type %s of your own; `sluice config set "
-                                "type.%s NUMBER` makes it, with a number from 64 to 127",
+                                "type.%s NUMBER` makes it, with a number from 64 to 127, and so "
+                                "does `sluice schema set`",
                                 d->name, d->target[i].name, s->log_type, s->log_type);
     }
     return check_members(a, d->name, rule_newest_key(d));

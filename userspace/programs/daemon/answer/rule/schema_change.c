@@ -12,6 +12,7 @@
 #include "deliver/message/template.h"
 #include "event/event_envelope.h"
 #include "schema/evolve.h"
+#include "schema/schemas.h"
 #include "store/rules/formats.h"
 #include "table/columns/event_columns.h"
 
@@ -66,20 +67,29 @@ static uint32_t unused_number(struct asked *a, const struct settings *s)
     settings_init(&fresh);
     cluster_status(a->p->cluster, &status);
     for (uint32_t t = SETTINGS_CUSTOM_MIN; t < SETTINGS_TYPES; t++) {
-        if (!s->known[t] && status.events_by_type[t] == 0 && s->retention_type_days[t] == 0 &&
-            s->durability[t] == fresh.durability[t] &&
+        if (!s->known[t] && schemas_of_type(t) == NULL && status.events_by_type[t] == 0 &&
+            s->retention_type_days[t] == 0 && s->durability[t] == fresh.durability[t] &&
             memcmp(&s->policy.type[t], &fresh.policy.type[t], sizeof s->policy.type[t]) == 0)
             return t;
     }
     return 0;
 }
 
+/* The number of the type whose schema has this name, or 0. The settings have the same, unless an
+ * operator took the name back while another one set the schema. */
+static uint32_t number_of_schema(const char *name)
+{
+    const struct schema *s = schemas_named(schemas_now(), name, strlen(name));
+
+    return s != NULL ? s->type : 0;
+}
+
 /* Returns the number of the type that has the name, or is to get it. chosen may be 0. */
 static int find_type(struct asked *a, struct revision *c, uint32_t chosen)
 {
     const char *const name = a->request->name, *const hidden = hidden_by(name);
-    const int known = settings_type(&c->settings, name);
-    const bool is_named = known >= (int)SETTINGS_CUSTOM_MIN && !isdigit((unsigned char)name[0]);
+    const int known = (int)number_of_schema(name) ?: settings_type(&c->settings, name);
+    const bool is_named = known >= (int)SETTINGS_CUSTOM_MIN;
     const uint32_t type = chosen ?: is_named ? (uint32_t)known : unused_number(a, &c->settings);
 
     if (hidden != NULL)
@@ -89,7 +99,7 @@ static int find_type(struct asked *a, struct revision *c, uint32_t chosen)
                             name, hidden);
     if (is_named && type != (uint32_t)known)
         return asked_refuse(a, -EINVAL, "the type %s has the number %d, not %u", name, known, type);
-    if (is_named)
+    if (is_named && strcmp(c->settings.name[known], name) == 0)
         return known;
     if (type == 0)
         return asked_refuse(a, -ENOSPC,
@@ -151,7 +161,7 @@ static bool names_fields(const char *json, size_t bytes, const char *name)
 static int make_delete(struct asked *a, struct revision *c)
 {
     const char *const name = a->request->name;
-    const int e = read_stored(a, c, settings_type(&c->settings, name));
+    const int e = read_stored(a, c, (int)number_of_schema(name));
 
     if (e < 0)
         return e;
@@ -184,7 +194,8 @@ static int make_change(struct asked *a, struct revision *c)
                             CLUSTER_SCHEMAS_BYTES >> 10);
     c->entry.kind =
         sets ? sluice_v1_RuleChange_Kind_SCHEMA_SET : sluice_v1_RuleChange_Kind_SCHEMA_DELETE;
-    a->answer.unchanged = c->stored != NULL && c->stored->revision == c->next->revision;
+    a->answer.unchanged =
+        c->naming.key[0] == '\0' && c->stored != NULL && c->stored->revision == c->next->revision;
     return 0;
 }
 
