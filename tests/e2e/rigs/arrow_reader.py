@@ -7,6 +7,8 @@ from decimal import Decimal
 
 from parquet_reader import Cursor, Table
 
+NUMBERS = {"int": "i", "long": "q", "timestamptz": "q", "unsigned": "Q", "float": "f", "double": "d"}
+
 
 class Flat:
     """A table in a FlatBuffer."""
@@ -47,7 +49,9 @@ class Flat:
 def type_of(field):
     kind, detail = field.number(2, "B"), field.table(3)
     if kind == 2:
-        return {(32, 1): "int", (64, 1): "long"}[detail.number(0, "i"), detail.number(1, "B")]
+        return {(32, 1): "int", (64, 1): "long", (64, 0): "unsigned"}[detail.number(0, "i"), detail.number(1, "B")]
+    if kind == 3:
+        return {1: "float", 2: "double"}[detail.number(0, "h")]
     if kind == 7:
         assert detail.number(2, "i") == 128
         return "decimal(%d,%d)" % (detail.number(0, "i"), detail.number(1, "i"))
@@ -73,8 +77,8 @@ def read_array(field, nodes, buffers):
         data, scale = next(buffers), field.table(3).number(1, "i")
         values = [Decimal("%de-%d" % (int.from_bytes(data[at:at + 16], "little", signed=True), scale))
                   for at in range(0, len(data), 16)]
-    elif kind in ("int", "long", "timestamptz"):
-        values = struct.unpack("<%d%s" % (n, "i" if kind == "int" else "q"), next(buffers))
+    elif kind in NUMBERS:
+        values = struct.unpack("<%d%s" % (n, NUMBERS[kind]), next(buffers))
     else:
         offsets = struct.unpack("<%di" % (n + 1), next(buffers))
         whole = next(buffers) if kind in ("string", "binary") else read_array(field.tables(5)[0], nodes, buffers)

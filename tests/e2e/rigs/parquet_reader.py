@@ -1,9 +1,10 @@
 """parquet_reader.py - reads the Parquet files that Sluice writes, from the format's specification and without any code
 of Sluice or Arrow. It checks the sizes, checksums, counts and bounds that a file states against its values.
 
-A decimal becomes a Decimal, a time its microseconds, a list a list of dicts, and a map a list of pairs.
+A decimal becomes a Decimal, a time its microseconds, a struct a dict, and a map a list of pairs.
 """
 import ctypes
+import math
 import struct
 import zlib
 from decimal import Decimal
@@ -12,7 +13,8 @@ from typing import NamedTuple
 zstd = ctypes.CDLL("libzstd.so.1")
 zstd.ZSTD_decompress.argtypes = (ctypes.c_char_p, ctypes.c_size_t, ctypes.c_char_p, ctypes.c_size_t)
 zstd.ZSTD_decompress.restype = ctypes.c_size_t
-BOOLEAN, INT32, INT64, BYTE_ARRAY, FIXED = 0, 1, 2, 6, 7
+BOOLEAN, INT32, INT64, FLOAT, DOUBLE, BYTE_ARRAY, FIXED = 0, 1, 2, 4, 5, 6, 7
+UINT_64 = 14
 REQUIRED, OPTIONAL, REPEATED = range(3)
 
 
@@ -45,6 +47,8 @@ class Cursor:
         """A value of Thrift's compact protocol. A struct is a dict by field number."""
         if kind in (1, 2):
             return kind == 1
+        if kind == 3:
+            return self.take(1)[0]
         if kind in (5, 6):
             n = self.varint()
             return n >> 1 ^ -(n & 1)
@@ -87,7 +91,8 @@ class Cursor:
         elif element[1] == FIXED:
             values = [int.from_bytes(self.take(element[2]), "big", signed=True) for _ in range(n)]
         else:
-            layout = struct.Struct("<%d%s" % (n, "i" if element[1] == INT32 else "q"))
+            code = "Q" if element.get(6) == UINT_64 else {INT32: "i", INT64: "q", FLOAT: "f", DOUBLE: "d"}[element[1]]
+            layout = struct.Struct("<%d%s" % (n, code))
             values = list(layout.unpack(self.take(layout.size)))
         assert self.at == len(self.data), "the page has more than its values"
         return values
@@ -96,23 +101,28 @@ class Cursor:
 def type_of(element):
     """The logical type and the converted one must agree."""
     said = element.get(1), element.get(6), element.get(10)
-    if said == (FIXED, 5, {5: {1: element.get(7), 2: element.get(8)}}) and element[2] == 16:
+    if said == (FIXED, 5, {5: {1: element.get(7), 2: element.get(8)}}) and element[2] == {20: 9, 38: 16}[element[8]]:
         return "decimal(%d,%d)" % (element[8], element[7])
     known = {"boolean": (BOOLEAN, None, None), "int": (INT32, None, None), "long": (INT64, None, None),
              "timestamptz": (INT64, 10, {8: {1: True, 2: {2: {}}}}), "string": (BYTE_ARRAY, 0, {1: {}}),
-             "binary": (BYTE_ARRAY, None, None), "list": (None, 3, {3: {}}), "map": (None, 1, {2: {}})}
+             "binary": (BYTE_ARRAY, None, None), "list": (None, 3, {3: {}}), "map": (None, 1, {2: {}}),
+             "float": (FLOAT, None, None), "double": (DOUBLE, None, None), "struct": (None, None, None),
+             "unsigned": (INT64, UINT_64, {10: {1: 64, 2: False}})}
     return next(name for name, wanted in known.items() if said == wanted)
 
 
 def check_statistics(element, statistics, values, nulls):
     assert statistics[3] == nulls, "the number of nulls"
-    if not values or element[1] == BYTE_ARRAY and max(len(min(values)), len(max(values))) > 128:
+    has_nan = element[1] in (FLOAT, DOUBLE) and any(map(math.isnan, values))
+    if not values or has_nan or element[1] == BYTE_ARRAY and max(len(min(values)), len(max(values))) > 128:
         assert 5 not in statistics and 6 not in statistics
         return
     bounds = [statistics[6], statistics[5]]
     if element[1] != BYTE_ARRAY:
         bounds = [Cursor(bound).plain(element, 1)[0] for bound in bounds]
     assert bounds == [min(values), max(values)], "the bounds of " + element[4].decode()
+    if element[1] in (FLOAT, DOUBLE):
+        assert all(bound != 0 or math.copysign(1, bound) == sign for bound, sign in zip(bounds, (-1, 1))), "a zero's sign"
 
 
 def read_chunk(file, meta, path):
@@ -149,17 +159,37 @@ def read_chunk(file, meta, path):
     return repetition, definition, [next(rest) if d == defines else None for d in definition]
 
 
-def join(kind, names, chunks):
-    """The rows of a list or a map, from the chunks of its fields."""
-    rows = []
-    repetition, definition, _ = chunks[0]
-    assert all(c[0] == repetition and [min(d, 2) for d in c[1]] == definition for c in chunks)
-    for repeated, defined, *entry in zip(repetition, definition, *(c[2] for c in chunks)):
-        if not repeated:
-            rows.append([] if defined else None)
-        if defined == 2:
-            rows[-1].append(dict(zip(names, entry)) if kind == "list" else tuple(entry))
-    return rows
+def cut(chunks, repeats):
+    """Cuts the chunks before each value whose repetition level is at most `repeats`."""
+    def pieces(chunk):
+        starts = [i for i, (repeated, _, _) in enumerate(chunk) if repeated <= repeats]
+        return [chunk[a:b] for a, b in zip(starts, [*starts[1:], None])]
+    return zip(*map(pieces, chunks), strict=True)
+
+
+def join(paths, chunks, depth=0):
+    """One value of the element at this depth, from what each of its leaves has of it."""
+    above, element = paths[0][:depth + 1], paths[0][depth]
+
+    def reaches(level):
+        [answer] = {chunk[0][1] >= level for chunk in chunks}
+        assert answer or all(len(chunk) == 1 for chunk in chunks)
+        return answer
+
+    defines = sum(e[3] != REQUIRED for e in above)
+    if not reaches(defines):
+        return None
+    if 5 not in element:
+        [[(_, _, value)]] = chunks
+        return value
+    if element.get(6) is not None:
+        repeats = sum(e[3] == REPEATED for e in above) + 1
+        entries = [join(paths, entry, depth + 1) for entry in cut(chunks, repeats)] if reaches(defines + 1) else []
+        return [e["element"] if type_of(element) == "list" else (e["key"], e["value"]) for e in entries]
+    fields = {}
+    for path, chunk in zip(paths, chunks):
+        fields.setdefault(path[depth + 1][4].decode(), []).append((path, chunk))
+    return {name: join(*zip(*leaves), depth + 1) for name, leaves in fields.items()}
 
 
 def paths_of(elements, above=()):
@@ -189,9 +219,10 @@ def read(data):
     file = Cursor(data, 4)
     for group in footer[4]:
         metas, begin = (chunk[3] for chunk in group[1]), file.at
-        for (name, kind), paths in zip(types.items(), fields):
+        for name, paths in zip(types, fields):
             chunks = [read_chunk(file, next(metas), path) for path in paths]
-            rows = join(kind, [p[-1][4].decode() for p in paths], chunks) if len(paths) > 1 else chunks[0][2]
+            is_flat = len(paths[0]) == 1
+            rows = chunks[0][2] if is_flat else [join(paths, row) for row in cut([list(zip(*c)) for c in chunks], 0)]
             assert len(rows) == group[3]
             columns[name] += rows
         assert (group[5], group[6]) == (begin, file.at - begin)

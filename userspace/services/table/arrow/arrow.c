@@ -170,22 +170,13 @@ struct layout {
     uint64_t body_bytes;
 };
 
-static size_t nodes_of(const struct column *c)
-{
-    size_t nodes = c->type == COLUMN_MAP ? 2 : 1;
-
-    for (unsigned k = 0; k < c->children; k++)
-        nodes += nodes_of(&c->child[k]);
-    return nodes;
-}
-
-/* A node has up to three buffers. */
+/* A vector has a node, and a map has two. A node has up to three buffers. */
 static bool layout_init(struct layout *l, const struct column_schema *schema)
 {
     size_t nodes = 1;
 
     for (unsigned i = 0; i < schema->columns; i++)
-        nodes += nodes_of(schema->column[i]);
+        nodes += 2 * column_vectors(schema->column[i]);
     *l = (struct layout){ .node = calloc(nodes, sizeof *l->node),
                           .buffer = calloc(3 * nodes, sizeof *l->buffer),
                           .data = calloc(3 * nodes, sizeof *l->data) };

@@ -95,6 +95,15 @@ bool column_make_room(struct column_vector *v, uint32_t row, uint32_t n)
     return !v->failed && (v->length == row || column_pad(v, row));
 }
 
+unsigned column_vectors(const struct column *c)
+{
+    unsigned n = 1;
+
+    for (unsigned k = 0; k < c->children; k++)
+        n += column_vectors(&c->child[k]);
+    return n;
+}
+
 static bool vector_init(struct column_vector *v, const struct column *c, bool packs)
 {
     bool ok = c->children == 0 || (v->child = calloc(c->children, sizeof *v->child)) != NULL;

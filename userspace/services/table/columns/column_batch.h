@@ -49,6 +49,9 @@ struct column_notes {
     } at[8];
 };
 
+/* How many vectors a column has: its own, and those within it. */
+unsigned column_vectors(const struct column *c);
+
 /* column_batch_fini() may follow in every case. */
 int column_batch_init(struct column_batch *b, const struct column_schema *schema);
 void column_batch_fini(struct column_batch *b);

@@ -150,8 +150,12 @@ int event_batch_open(struct event_batch **ret, const struct column_schema *schem
         return -ENOMEM;
     }
     b->groups_others = groups_others;
-    for (unsigned i = 0; i < schema->columns; i++)
-        b->of[schema->column[i]->id] = &b->rows.vector[i];
+    for (unsigned i = 0; i < schema->columns; i++) {
+        if (schema->column[i]->field != NULL)
+            event_batch_add_field(b, i);
+        else
+            b->of[schema->column[i]->id] = &b->rows.vector[i];
+    }
     for (enum part part = 0; part < PARTS; part++) {
         for (const struct step *s = event_parts[part].step;
              s < event_parts[part].step + event_parts[part].steps; s++) {
@@ -176,6 +180,12 @@ void event_batch_close(struct event_batch *b)
 struct column_batch *event_batch_rows(struct event_batch *b) { return &b->rows; }
 
 unsigned event_batch_decimals_needed(const struct event_batch *b) { return b->decimals_needed; }
+
+void event_batch_set_named(struct event_batch *b) { b->are_named = true; }
+
+uint64_t event_batch_misfits(const struct event_batch *b) { return b->misfits; }
+
+uint64_t event_batch_unknowns(const struct event_batch *b) { return b->unknowns; }
 
 bool event_batch_lost_value(const struct event_batch *b)
 {
@@ -452,6 +462,15 @@ INLINE void put_message(struct event_batch *b, enum part part, bool is_beside_tr
     take_steps(b, event_parts[part].step, event_parts[part].steps, in, is_beside_trade);
 }
 
+static void put_custom(struct event_batch *b)
+{
+    const bool has_raw_body = event_batch_put_body(b);
+
+    for (const struct step *s = of_custom; s < of_custom + COUNT_OF(of_custom); s++)
+        if (b->of[s->column] != NULL && (has_raw_body || s->field != sluice_v1_Custom_body_tag))
+            event_batch_take_step(b, s, event_detail(&b->view));
+}
+
 static void put_detail(struct event_batch *b)
 {
     if (b->view.detail == sluice_v1_Event_trade_tag)
@@ -462,8 +481,8 @@ static void put_detail(struct event_batch *b)
         put_message(b, PART_BOOK, false);
     else if (b->view.detail == sluice_v1_Event_bar_tag)
         put_message(b, PART_BAR, false);
-    else
-        put_message(b, PART_CUSTOM, false);
+    else if (b->view.detail == sluice_v1_Event_custom_tag)
+        put_custom(b);
 }
 
 /* Copies the event, and finds its fields. */

@@ -4,6 +4,10 @@
  * A value that its column cannot hold is rounded, null, or made UTF-8, and the event's bytes go
  * into `raw` (docs/read/export.md). So do those of an event with the producer's own fields.
  *
+ * A body that is all in the struct of its message is not also in `body` or `body_base64`. A message
+ * or a field that does not fit its schema is null, and so is a time that Arrow cannot hold. Then
+ * `schema_error` says why. A column reads a body by its own schema, whichever is in force.
+ *
  * Thread:  one owner.
  * Memory:  that of the batch (column_batch.h). Events are copied.
  * Errors:  -ENOMEM; -EBADMSG: the bytes are no event. After an error the batch can only be closed.
@@ -20,7 +24,7 @@
 
 struct event_batch;
 
-/* The schema has columns of event_columns.h, and is copied. With groups_others, all types that
+/* The schema has columns of event_columns.h and schema_columns.h, and is copied; the columns are borrowed. With groups_others, all types that
  * Sluice does not know are `_other` in `type`, so that the column can be a partition's. */
 int event_batch_open(struct event_batch **ret, const struct column_schema *schema,
                      bool groups_others);
@@ -29,6 +33,10 @@ void event_batch_close(struct event_batch *b);
 
 /* From now on, trades have this name, of at most 15 bytes, in the column `type`. */
 void event_batch_rename_trades(struct event_batch *b, const char *name);
+
+/* Says that the user has named the columns. `body` then has every body, and `schema_error` is also
+ * filled for the types that have no column. */
+void event_batch_set_named(struct event_batch *b);
 
 /* Adds a row. Of an event_out only the event and the enrichment are read, which may also be in the
  * event's bytes. quote fills the columns of a quote in the row of a trade, and may be NULL.
@@ -40,7 +48,8 @@ int event_batch_add(struct event_batch *b, const struct event_out *event,
 int event_batch_add_written(struct event_batch *b, const uint8_t *written, size_t event_bytes,
                             size_t enrichment_bytes, const char *(*type_name)(unsigned type));
 
-/* The fields that event_batch_add() reads, as a set of event_vectors.h. */
+/* The fields that event_batch_add() reads, as a set of event_vectors.h. If it names
+ * Custom.body, the batch takes no vectors of a type with a schema. */
 uint32_t event_batch_fields(const struct event_batch *b);
 /* Adds n rows of the vectors, beginning with `from`, as event_batch_add() would add their events.
  * n is at most EVENT_BATCH_VECTOR_ROWS. Returns how many rows have a rounded decimal. */
@@ -52,6 +61,14 @@ unsigned event_batch_decimals_needed(const struct event_batch *b);
 
 /* Did the last call add a value that its column cannot hold, while `raw` is not chosen? */
 bool event_batch_lost_value(const struct event_batch *b);
+
+/* Rows since the batch was opened, in which a message or a field is null as it does not fit. */
+uint64_t event_batch_misfits(const struct event_batch *b);
+/* The same for rows whose struct lacks a field or an enum value that their body has. */
+uint64_t event_batch_unknowns(const struct event_batch *b);
+/* A small body can fill many columns. So whoever limits the batch asks this after each row, and
+ * looks at column_batch_bytes() if it is true: that is after about 1 MiB of such values. */
+bool event_batch_has_grown(struct event_batch *b);
 
 /* Its rows, to be written and then cleared. */
 struct column_batch *event_batch_rows(struct event_batch *b);

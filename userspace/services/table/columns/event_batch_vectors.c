@@ -1,6 +1,5 @@
 /*
- * event_batch_vectors.c - fills the columns of a batch from vectors of trades or quotes, one column
- * at a time.
+ * event_batch_vectors.c - fills the columns of a batch from vectors of events, one column at a time.
  *
  * A tight loop writes a column's values behind its last row, as if all of them were usual. If one
  * has to be rounded, mended or left out, the step of event_batch.c is taken for each row instead.
@@ -10,6 +9,7 @@
 
 #include "base/decimal.h"
 #include "base/protobuf/event_known.h"
+#include "event/rows.h"
 #include "proto/event.pb.h"
 #include "table/columns/event_steps.h"
 
@@ -82,14 +82,6 @@ INLINE bool put_decimals(__int128 *restrict to, struct source in, uint32_t n, un
     return true;
 }
 
-static bool has_unusual_text(const uint8_t *text, size_t bytes, bool is_id)
-{
-    for (size_t at = 0; at < bytes; at += 16)
-        if (bytes16_first(event_unusual_bytes(text + at, is_id)) < MIN(16, bytes - at))
-            return true;
-    return false;
-}
-
 INLINE bool put_texts(struct column_vector *v, struct source in, uint32_t n, bool is_id,
                       bool *has_zero)
 {
@@ -119,7 +111,7 @@ INLINE bool put_texts(struct column_vector *v, struct source in, uint32_t n, boo
         to += bytes;
     }
     *has_zero = zero;
-    return !has_unusual_text(v->text + begin, end - begin, is_id);
+    return !event_has_unusual_text(v->text + begin, end - begin, is_id);
 }
 
 INLINE bool put_usual(const struct adding *a, const struct step *s, struct source in,
@@ -216,8 +208,20 @@ static void take_step(struct adding *a, const struct step *s, struct source in)
 
 static void put_type(const struct adding *a, const struct step *s, uint8_t type)
 {
+    struct event_batch *b = a->batch;
+    struct column_vector *v = b->of[s->column];
+
+    if (type < WORDS) {
+        for (uint32_t i = 0; i < a->n; i++)
+            (void)event_put_word(v, a->row + i, b->word[s->column], type);
+        return;
+    }
+    b->view.top[s->field] = (struct event_field){ .number = type };
+    b->view.type_name = NULL; /* the schema has the name */
+    const struct value name = event_value(&b->view, b->member[s->column]);
+
     for (uint32_t i = 0; i < a->n; i++)
-        (void)event_put_word(a->batch->of[s->column], a->row + i, a->batch->word[s->column], type);
+        column_put_text(v, a->row + i, name.text, name.bytes);
 }
 
 /* Vectors have neither the other parts of an event, nor what cancels or corrects a trade. */
@@ -290,14 +294,20 @@ int event_batch_add_vectors(struct event_batch *b, const struct event_vectors *e
                             uint32_t from, uint32_t n)
 {
     const bool is_trade = events->type == sluice_v1_EventType_TRADE;
+    const bool is_custom = events->type >= SETTINGS_CUSTOM_MIN;
     struct adding a = { .batch = b, .from = from, .n = n, .row = b->rows.rows };
 
     assert(n <= EVENT_BATCH_VECTOR_ROWS && from + n <= events->rows);
-    assert(is_trade || events->type == sluice_v1_EventType_QUOTE);
+    assert(is_trade || is_custom || events->type == sluice_v1_EventType_QUOTE);
+    assert(!is_custom ||
+           (b->of[EVENT_COLUMN_BODY] == NULL && b->of[EVENT_COLUMN_BODY_BASE64] == NULL &&
+            b->of[EVENT_COLUMN_SCHEMA_ERROR] == NULL));
     b->is_changed = b->view.is_bad = false;
     take_steps(&a, PART_EVENT, events, false);
     take_steps(&a, PART_ENRICHMENT, events, false);
-    take_steps(&a, is_trade ? PART_TRADE : PART_QUOTE, events, false);
+    take_steps(&a, is_trade ? PART_TRADE : is_custom ? PART_CUSTOM : PART_QUOTE, events, false);
+    if (is_custom)
+        event_batch_put_bodies(b, events, from, n, a.row);
     if (is_trade && events->quote != NULL) {
         take_steps(&a, PART_QUOTE_TIME, events->quote, true);
         take_steps(&a, PART_QUOTE, events->quote, true);
@@ -315,6 +325,8 @@ static uint32_t fields_of(enum part part, const struct step *s)
 
     if (part == PART_ENRICHMENT)
         return EVENT_ENRICHMENT;
+    if (part == PART_CUSTOM && s->field == sluice_v1_Custom_body_tag)
+        return EVENT_BODY_FIELDS;
     if (p->field == 0)
         return EVENT_TOP_BIT(s->field);
     if (s->kind == KIND_PRICE || s->kind == KIND_LEVELS)
@@ -328,6 +340,11 @@ uint32_t event_batch_fields(const struct event_batch *b)
 {
     uint32_t set = b->of[EVENT_COLUMN_RAW] != NULL ? EVENT_ALL_FIELDS : 0;
 
+    if (b->of[EVENT_COLUMN_SCHEMA_ERROR] != NULL)
+        set |= EVENT_BODY_FIELDS;
+    for (unsigned i = 0; i < b->rows.schema.columns; i++)
+        if (b->rows.schema.column[i]->field != NULL)
+            set |= rows_fields_of(b->rows.schema.column[i]->field);
     for (enum part part = 0; part < PARTS; part++) {
         const struct part_steps *p = &event_parts[part];
 

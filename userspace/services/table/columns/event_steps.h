@@ -1,14 +1,18 @@
 /*
  * event_steps.h - the steps that fill columns from the fields of an event, and the state of a
  * batch. event_batch.c takes the steps for each event, and event_batch_vectors.c for many at once.
+ * event_batch_body.c fills the columns of schemas' fields for both.
  *
  * Thread:  that of the batch's owner.
  */
 #ifndef SLUICE_TABLE_COLUMNS_EVENT_STEPS_H
 #define SLUICE_TABLE_COLUMNS_EVENT_STEPS_H
 
+#include <sys/param.h>
+
 #include "base/output/buffer.h"
 #include "base/utf8.h"
+#include "config/settings/settings.h"
 #include "event/event_view.h"
 #include "table/columns/event_batch.h"
 
@@ -78,9 +82,16 @@ struct event_batch {
     struct word word[EVENT_COLUMNS_END][WORDS];
     bool has_part[PARTS];
     bool groups_others;
+    bool are_named;
     unsigned decimals_needed;
+    /* The columns of schemas' fields: a chain for each type, which goes on by a column's place. */
+    struct column_vector *first_field[SETTINGS_TYPES], *next_field[COLUMNS_MAX];
+    uint64_t values; /* since event_batch_has_grown() was last true */
+    uint64_t misfits, unknowns;
     /* Of the row that is being added. */
-    bool is_rounded, is_changed; /* a decimal; another value */
+    bool is_rounded, is_changed;         /* a decimal; another value */
+    bool needs_body;                     /* also if it fits, and has no unknown field */
+    const struct schema_field *far_time; /* one that Arrow cannot hold */
     unsigned price_scale, size_scale;
     struct buffer copy; /* of the event, so that its texts can be read 16 bytes at a time */
     struct event_view view;
@@ -104,6 +115,15 @@ event_put_word(struct column_vector *v, uint32_t row, const struct word word[WOR
 void event_batch_take_step(struct event_batch *b, const struct step *s,
                            const struct event_field *fields);
 
+/* Notes that the column at this place is of a schema's field. */
+void event_batch_add_field(struct event_batch *b, unsigned place);
+/* Fills such columns, and `schema_error`, in the batch's next row from the view's Custom. Returns
+ * whether the row also needs its raw body. */
+bool event_batch_put_body(struct event_batch *b);
+/* The same for n rows of vectors, which go to the batch's rows from `row` on. */
+void event_batch_put_bodies(struct event_batch *b, const struct event_vectors *events,
+                            uint32_t from, uint32_t n, uint32_t row);
+
 /* The bytes of a text that ASCII does not have. An id also has to be printable, and to have none
  * of the prefixes that end in a colon. */
 static inline mask16 event_unusual_bytes(const uint8_t *text, bool is_id)
@@ -111,6 +131,14 @@ static inline mask16 event_unusual_bytes(const uint8_t *text, bool is_id)
     const mask16 c = (mask16)bytes16_load(text);
 
     return is_id ? (c < ' ') | (c == 0x7f) | (c == ':') : c < 0;
+}
+
+static inline bool event_has_unusual_text(const uint8_t *text, size_t bytes, bool is_id)
+{
+    for (size_t at = 0; at < bytes; at += 16)
+        if (bytes16_first(event_unusual_bytes(text + at, is_id)) < MIN(16, bytes - at))
+            return true;
+    return false;
 }
 
 #endif

@@ -50,24 +50,13 @@ static bool has_ns_column(const struct schema_field *f, enum column_use use)
     return f->kind == SCHEMA_TIMESTAMP && f->label == SCHEMA_OPTIONAL && use != COLUMN_FOR_ARROW;
 }
 
-/* SQL ignores the case of a name. */
-static bool is_taken(const struct schema_field *message, const char *name)
-{
-    for (unsigned i = 0; i < message->children; i++)
-        if (strcasecmp(message->child[i]->name, name) == 0)
-            return true;
-    return false;
-}
-
-static const char *make_ns_name(struct making *m, const struct schema_field *f)
+static struct column describe_ns(struct making *m, const struct schema_field *f)
 {
     char *name = m->name;
 
     m->name += NS_NAME_BYTES;
     strcpy(stpcpy(name, f->name), "_ns");
-    while (is_taken(f->parent, name))
-        strcat(name, "_");
-    return name;
+    return (struct column){ name, COLUMN_LONG, schema_column_id(f) + 1, .field = f };
 }
 
 static struct column *add_children(struct making *m, struct column *c, unsigned n)
@@ -98,7 +87,7 @@ static void describe(struct making *m, struct column *c, const struct schema_fie
         child->required = c->type == COLUMN_MAP && i == 0;
         child++;
         if (has_ns_column(f->child[i], m->use))
-            *child++ = schema_column_of_ns(f->child[i], make_ns_name(m, f->child[i]));
+            *child++ = describe_ns(m, f->child[i]);
     }
 }
 

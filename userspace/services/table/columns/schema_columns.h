@@ -5,7 +5,7 @@
  * for the key of a map. Its id is schema_column_id(), and the element of a list has the next one.
  *
  * Parquet's times have microseconds. So in a struct, a singular time X is followed by the long X_ns,
- * which has the next id. That name gets underscores at its end while a field has it.
+ * which has the next id.
  *
  * Thread:  any.
  * Memory:  one allocation, which free() takes. It borrows the schema.
@@ -21,13 +21,5 @@ enum column_use { COLUMN_FOR_ARROW, COLUMN_FOR_PARQUET, COLUMN_FOR_TABLE };
 /* f is in no list or map. With a schema's first field, it is the struct of the whole message, which
  * has the type's name. Returns NULL without memory. */
 struct column *schema_column_make(const struct schema_field *f, enum column_use use);
-
-/* The nanoseconds of a singular time. */
-static inline struct column schema_column_of_ns(const struct schema_field *f, const char *name)
-{
-    return (struct column){
-        .name = name, .type = COLUMN_LONG, .id = schema_column_id(f) + 1, .field = f
-    };
-}
 
 #endif

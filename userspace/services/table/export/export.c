@@ -17,6 +17,7 @@
 #include "table/arrow/arrow.h"
 #include "table/columns/column_value.h"
 #include "table/columns/event_batch.h"
+#include "table/columns/schema_columns.h"
 #include "table/export/export_columns.h"
 #include "table/parquet/parquet_queue.h"
 
@@ -28,8 +29,9 @@
 #define RECORD_BYTES      (4u << 20)
 #define GROUP_PEAK_BYTES  (36u << 20) /* measured, with the two slices of a response */
 #define RECORD_PEAK_BYTES (28u << 20)
-#define ROWS_UNSEEN                                                                                \
-    EVENT_BATCH_VECTOR_ROWS /* the size of a batch is looked at after so many rows */
+#define VECTOR_BYTES      2048u /* for each vector of a schema's field, without its values */
+/* The size of a batch is looked at after so many values, at the latest. */
+#define VALUES_UNSEEN (EVENT_BATCH_VECTOR_ROWS * 1024u)
 
 struct export
 {
@@ -40,6 +42,9 @@ struct export
     const struct rows_columns *chosen; /* of `columns` */
     struct rows text;
     struct column column[COLUMNS_MAX];
+    struct column *of_field[COLUMNS_MAX]; /* NULL, unless the column is of a schema's field */
+    uint32_t field_vectors;               /* in all of those */
+    uint32_t rows_unseen; /* the size of the batch is looked at after so many: a power of two */
     const struct bar_column *of_bar[BAR_COLUMNS_MAX]; /* all that the request has */
     struct column_divisor of_prices;                  /* from 10^-18 to the decimals of the batch */
     struct column_batch *batch;                       /* that of `events`, or `own` */
@@ -129,26 +134,67 @@ static struct column describe(const struct export *x, unsigned at)
     return c;
 }
 
+/* name is NULL for the field's own. */
+static int add_field(struct export *x, struct column_schema *to, const struct schema_field *f,
+                     const char *name)
+{
+    struct column *c =
+        schema_column_make(f, to->nanoseconds ? COLUMN_FOR_ARROW : COLUMN_FOR_PARQUET);
+
+    assert(to->columns < COLUMNS_MAX);
+    if (c == NULL)
+        return -ENOMEM;
+    c->name = name ?: c->name;
+    to->column[to->columns] = x->of_field[to->columns] = c;
+    to->columns++;
+    x->field_vectors += column_vectors(c);
+    return 0;
+}
+
+/* The usual columns are followed by the messages of the answer's types, and their `schema_error`. */
+static int describe_all(struct export *x, struct column_schema *to)
+{
+    const struct rows_columns *chosen = x->chosen;
+    int e = 0;
+
+    for (unsigned i = 0; e == 0 && i < chosen->n; i++) {
+        if (chosen->field[i] != NULL) {
+            e = add_field(x, to, chosen->field[i], chosen->name[i]);
+            continue;
+        }
+        x->column[i] = describe(x, chosen->at[i]);
+        x->column[i].name = chosen->name[i];
+        to->column[to->columns++] = &x->column[i];
+    }
+    for (unsigned type = 0; e == 0 && type < SETTINGS_TYPES; type++)
+        if (chosen->whole.of[type] != NULL)
+            e = add_field(x, to, chosen->whole.of[type]->field, NULL);
+    if (to->columns > chosen->n)
+        to->column[to->columns++] = event_column(EVENT_COLUMN_SCHEMA_ERROR);
+    return e;
+}
+
 static int open_batch(struct export *x)
 {
     const sluice_v1_QueryRequest *r = x->request;
     const struct export_options *o = &x->options;
-    struct column_schema schema = { .columns = x->chosen->n,
-                                    .decimals = o->has_decimals ? o->decimals : COLUMN_DECIMALS,
+    struct column_schema schema = { .decimals = o->has_decimals ? o->decimals : COLUMN_DECIMALS,
                                     .nanoseconds = o->format == EXPORT_ARROW };
     int e;
 
     (void)bar_columns(r, x->of_bar);
     x->of_prices = column_divisor_of(DECIMAL_SCALE_MAX - schema.decimals);
-    for (unsigned i = 0; i < schema.columns; i++) {
-        x->column[i] = describe(x, x->chosen->at[i]);
-        x->column[i].name = x->chosen->name[i];
-        schema.column[i] = &x->column[i];
-    }
+    if ((e = describe_all(x, &schema)) < 0)
+        return e;
+    x->rows_unseen = EVENT_BATCH_VECTOR_ROWS;
+    while (schema.nanoseconds && x->rows_unseen * x->field_vectors > VALUES_UNSEEN)
+        x->rows_unseen /= 2; /* in Arrow, even a null message takes room for its fields */
     if (r->what == sluice_v1_QueryRequest_What_BARS || rows_are_counts(r))
         e = column_batch_init(x->batch = &x->own, &schema);
     else if ((e = event_batch_open(&x->events, &schema, false)) == 0)
         x->batch = event_batch_rows(x->events);
+    if (x->events != NULL && o->columns != NULL)
+        event_batch_set_named(x->events);
     return e == 0 && o->format == EXPORT_PARQUET ? parquet_open(&x->parquet, &schema, sink_of(x))
                                                  : e;
 }
@@ -196,12 +242,19 @@ void export_close(struct export *x)
     parquet_close(x->parquet);
     event_batch_close(x->events);
     column_batch_fini(&x->own);
+    for (unsigned i = 0; i < COLUMNS_MAX; i++)
+        free(x->of_field[i]);
     free(x);
 }
 
 const char *export_error(const struct export *x) { return x->error; }
 
 uint64_t export_rounded(const struct export *x) { return x->rounded; }
+
+uint64_t export_misfits(const struct export *x)
+{
+    return x->events != NULL ? event_batch_misfits(x->events) : x->text.misfits;
+}
 
 /* Counts and bars have no fields. A book or a latest event is made of several events. */
 static bool has_stored_events(const sluice_v1_QueryRequest *r)
@@ -240,7 +293,8 @@ uint64_t export_memory_bytes(const struct export *x)
 {
     if (x->options.format == EXPORT_TEXT)
         return 0;
-    return scaled(x->parquet != NULL ? GROUP_PEAK_BYTES : RECORD_PEAK_BYTES);
+    return scaled(x->parquet != NULL ? GROUP_PEAK_BYTES : RECORD_PEAK_BYTES) +
+           (uint64_t)x->field_vectors * VECTOR_BYTES;
 }
 
 int export_begin(struct export *x)
@@ -270,10 +324,12 @@ static int write_if_full(struct export *x)
     const uint32_t bytes_max = is_arrow           ? RECORD_BYTES
                                : x->queue != NULL ? QUEUED_BYTES
                                                   : GROUP_BYTES;
+    const bool has_grown = x->field_vectors > 0 && event_batch_has_grown(x->events);
 
-    if (x->batch->rows % ROWS_UNSEEN != 0 ||
-        (x->batch->rows < scaled(is_arrow ? RECORD_ROWS : GROUP_ROWS) &&
-         column_batch_bytes(x->batch) < scaled(bytes_max)))
+    if ((x->batch->rows & (x->rows_unseen - 1)) != 0 && !has_grown)
+        return 0;
+    if (x->batch->rows < scaled(is_arrow ? RECORD_ROWS : GROUP_ROWS) &&
+        column_batch_bytes(x->batch) < scaled(bytes_max))
         return 0;
     return is_arrow ? arrow_write(sink_of(x), x->batch) : write_group(x);
 }
@@ -295,6 +351,7 @@ void export_note_end(struct export *x, const sluice_v1_QueryEnd *end)
     add_note(x, "sluice.withdrawal", end->withdrawal);
     add_note(x, "sluice.withdrawn", end->withdrawn);
     add_note(x, "sluice.stale", end->is_stale);
+    add_note(x, "sluice.misfits", end->misfits);
 }
 
 int export_end(struct export *x, bool is_complete)
@@ -331,7 +388,8 @@ static int check_added(struct export *x, int added)
     if (event_batch_lost_value(x->events))
         return text_fail(x->error, sizeof x->error, -ERANGE,
                          "an event has a value that its column cannot hold, such as a sequence "
-                         "number of 2^63 or more: add `raw` to `columns`, or use CSV or JSON");
+                         "number of 2^63 or more, or nanoseconds in a list of times: add `raw` to "
+                         "`columns`, or use CSV or JSON");
     x->rounded += (unsigned)added;
     return write_if_full(x);
 }
@@ -355,7 +413,7 @@ int export_vectors(struct export *x, const struct event_vectors *events)
     if (x->options.format == EXPORT_TEXT)
         return rows_vectors(&x->text, events);
     for (uint32_t from = 0, n; e == 0 && from < events->rows; from += n) {
-        n = MIN(events->rows - from, ROWS_UNSEEN - x->batch->rows % ROWS_UNSEEN);
+        n = MIN(events->rows - from, x->rows_unseen - x->batch->rows % x->rows_unseen);
         e = check_added(x, event_batch_add_vectors(x->events, events, from, n));
     }
     return e;
