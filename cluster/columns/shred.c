@@ -16,24 +16,30 @@
     (1u << sluice_v1_Event_trade_tag | 1u << sluice_v1_Event_quote_tag |                           \
      1u << sluice_v1_Event_orderbook_tag | 1u << sluice_v1_Event_custom_tag |                      \
      1u << sluice_v1_Event_bar_tag)
-#define INLINE __attribute__((always_inline)) static inline
+/* Bodies leave some columns and layouts to the events that come later. */
+#define BODY_COLUMNS_END (STRIPE_COLUMNS_MAX - 40)
+#define BODY_LAYOUTS_END (STRIPE_LAYOUTS_MAX - 256)
+#define BODY_BYTES_MAX   pb_membersize(sluice_v1_Custom, body.bytes)
+#define BODY_TAG         (sluice_v1_Custom_body_tag << 3 | WIRE_LENGTH)
+#define INLINE           __attribute__((always_inline)) static inline
 
 /* One event, while it is taken apart. */
 struct shredding {
     uint64_t *cell;
     uint32_t hash, steps, detail;
     uint8_t *step;
+    bool opens_bodies, has_body;
 };
 
 void shredder_reset(struct shredder *s)
 {
-    s->cells.bytes = s->texts.bytes = s->events = 0;
+    s->cells.bytes = s->texts.bytes = s->attempts = 0;
     s->columns = STRIPE_FIELDS;
     s->layouts = 1;
     s->column[STRIPE_WHOLE].kind = WIRE_LENGTH;
     s->layout[STRIPE_KEPT_WHOLE] = (struct shred_layout){ .cells = 1, .column = { STRIPE_WHOLE } };
     memset(s->last_text, 0, sizeof s->last_text);
-    memset(s->last_event, 0, sizeof s->last_event);
+    memset(s->last_attempt, 0, sizeof s->last_attempt);
     memset(s->column_of, 0, sizeof s->column_of);
     memset(s->slot, 0, sizeof s->slot);
 }
@@ -80,7 +86,7 @@ static unsigned find_column(struct shredder *s, unsigned detail, uint32_t tag)
     while (n < s->columns && (s->column[n].detail != detail || s->column[n].field != tag >> 3 ||
                               s->column[n].kind != (tag & 7)))
         n++;
-    if (n == STRIPE_COLUMNS_MAX)
+    if (n == s->columns && n >= (detail == STRIPE_IN_BODY ? BODY_COLUMNS_END : STRIPE_COLUMNS_MAX))
         return STRIPE_ABSENT;
     if (n == s->columns)
         s->column[s->columns++] =
@@ -158,9 +164,9 @@ INLINE bool add_field(struct shredder *s, struct shredding *x, unsigned detail, 
         }
     }
     column = (tag < 128 ? s->column_of[detail][tag] : 0) ?: find_column(s, detail, tag);
-    if (column == STRIPE_ABSENT || s->last_event[column] == s->events || !add_step(x, column))
+    if (column == STRIPE_ABSENT || s->last_attempt[column] == s->attempts || !add_step(x, column))
         return false;
-    s->last_event[column] = s->events;
+    s->last_attempt[column] = s->attempts;
     *x->cell++ = text.at != NULL ? keep_text(s, column, text) : value;
     return true;
 }
@@ -175,6 +181,38 @@ INLINE bool take_tag(struct wire *w, uint32_t *ret)
     return true;
 }
 
+/* Text and other bytes nearly always fail here, before they have used up any column. */
+static bool is_message(struct wire w)
+{
+    uint32_t field;
+    unsigned type;
+
+    while (wire_left(&w) > 0)
+        if (!wire_tag(&w, &field, &type) || !wire_skip(&w, type))
+            return false;
+    return true;
+}
+
+/* Takes the field Custom.body, whose tag began at `from`. */
+__attribute__((noinline)) static bool add_body(struct shredder *s, struct shredding *x,
+                                               const uint8_t *from, struct wire *w)
+{
+    struct wire after = *w, body;
+    bool is_good = true;
+    uint32_t tag;
+
+    if (!take_text(&after, &body) || wire_left(&body) > BODY_BYTES_MAX || !is_message(body))
+        return add_field(s, x, sluice_v1_Event_custom_tag, BODY_TAG, from, w);
+    *w = after;
+    is_good = !x->has_body && add_step(x, STEP_OPEN_BODY);
+    x->has_body = true;
+    while (is_good && body.at < body.end) {
+        from = body.at;
+        is_good = take_tag(&body, &tag) && add_field(s, x, STRIPE_IN_BODY, tag, from, &body);
+    }
+    return is_good && add_step(x, STEP_CLOSE);
+}
+
 INLINE bool add_detail(struct shredder *s, struct shredding *x, unsigned detail, struct wire w)
 {
     bool is_good = x->detail == 0 && add_step(x, STEP_OPEN_DETAIL);
@@ -184,9 +222,20 @@ INLINE bool add_detail(struct shredder *s, struct shredding *x, unsigned detail,
     while (is_good && w.at < w.end) {
         const uint8_t *from = w.at;
 
-        is_good = take_tag(&w, &tag) && add_field(s, x, detail, tag, from, &w);
+        if (!take_tag(&w, &tag))
+            return false;
+        if (tag == BODY_TAG && detail == sluice_v1_Event_custom_tag && x->opens_bodies) {
+            struct shredding own = *x; /* so that *x and w can stay in registers */
+            struct wire rest = w;
+
+            is_good = add_body(s, &own, from, &rest);
+            *x = own;
+            w = rest;
+        } else {
+            is_good = add_field(s, x, detail, tag, from, &w);
+        }
     }
-    return is_good && add_step(x, STEP_CLOSE_DETAIL);
+    return is_good && add_step(x, STEP_CLOSE);
 }
 
 /* The type, the time and the symbol have no cells: the stripe has them anyway. */
@@ -233,7 +282,7 @@ static uint16_t find_layout(struct shredder *s, const struct shredding *x)
             short_equal(l->step, x->step, x->steps))
             return s->slot[at];
     }
-    if (s->layouts == STRIPE_LAYOUTS_MAX)
+    if (s->layouts >= (x->has_body ? BODY_LAYOUTS_END : STRIPE_LAYOUTS_MAX))
         return STRIPE_KEPT_WHOLE;
     l = &s->layout[s->layouts];
     *l = (struct shred_layout){ .detail = (uint8_t)x->detail, .steps = (uint8_t)x->steps };
@@ -263,16 +312,19 @@ int shredder_add(struct shredder *s, const struct block_desc *d, const uint8_t *
     const struct wire whole = wire_init(event, d->bytes);
     uint8_t step[STRIPE_STEPS_MAX];
     uint64_t *const first = buffer_room(&s->cells, STRIPE_STEPS_MAX * sizeof *first);
-    struct shredding x = { .cell = first, .step = step };
+    struct shredding x = { 0 };
 
-    if (first == NULL || buffer_room(&s->texts, 2 * (size_t)d->bytes) == NULL)
+    if (first == NULL || buffer_room(&s->texts, 3 * (size_t)d->bytes) == NULL)
         return -ENOMEM;
-    assert(s->columns >= STRIPE_FIELDS && s->events < STRIPE_EVENTS_MAX);
-    s->events++;
+    assert(s->columns >= STRIPE_FIELDS && s->attempts < 2 * STRIPE_EVENTS_MAX);
     ret->first_cell = (uint32_t)(s->cells.bytes / sizeof *first);
-    ret->symbol = wire_init(NULL, 0);
-    ret->layout =
-        add_fields(s, &x, d, whole, &ret->symbol) ? find_layout(s, &x) : STRIPE_KEPT_WHOLE;
+    do { /* a second attempt takes the body as one text */
+        x = (struct shredding){ .cell = first, .step = step, .opens_bodies = !x.has_body };
+        s->attempts++;
+        ret->symbol = wire_init(NULL, 0);
+        ret->layout =
+            add_fields(s, &x, d, whole, &ret->symbol) ? find_layout(s, &x) : STRIPE_KEPT_WHOLE;
+    } while (ret->layout == STRIPE_KEPT_WHOLE && x.has_body);
     if (ret->layout == STRIPE_KEPT_WHOLE) {
         x.cell = first;
         *x.cell++ = keep_text(s, STRIPE_WHOLE, whole);

@@ -1,6 +1,7 @@
 /*
  * shred.h - takes events apart into the cells of a stripe's columns, for stripe_writer.c. It knows
- * no schema: a column is a field's number and wire type, in Event or in its detail.
+ * no schema: a column is a field's number and wire type, in Event, in its detail, or in the message
+ * that Custom.body seems to have.
  *
  * An event is kept whole if its bytes would not come back the same, as with a padded varint or a
  * field that comes twice with others between, or if the stripe has no column or layout left.
@@ -24,12 +25,12 @@ struct shred_layout {
 struct shredder {
     struct buffer cells; /* uint64_t: numbers, and texts as stripe_text_value() */
     struct buffer texts;
-    uint32_t columns, layouts, events;
+    uint32_t columns, layouts, attempts;
     struct stripe_column column[STRIPE_COLUMNS_MAX];
     uint64_t last_text[STRIPE_COLUMNS_MAX];
-    uint32_t last_event[STRIPE_COLUMNS_MAX]; /* that has had the column */
-    uint8_t column_of[EVENT_NUMBERS][128];   /* by detail, and by a tag of one byte; 0: none yet */
-    uint16_t slot[SHRED_SLOTS];              /* a hash table of layouts */
+    uint32_t last_attempt[STRIPE_COLUMNS_MAX]; /* that has had the column */
+    uint8_t column_of[EVENT_NUMBERS][128]; /* by detail, and by a tag of one byte; 0: none yet */
+    uint16_t slot[SHRED_SLOTS];            /* a hash table of layouts */
     struct shred_layout layout[STRIPE_LAYOUTS_MAX];
 };
 

@@ -68,7 +68,9 @@ static void take_columns(struct opening *o)
         k->detail = (uint8_t)stripe_take(&o->c, EVENT_NUMBERS - 1);
         k->field = (uint32_t)stripe_take(&o->c, UINT32_MAX >> 3);
         k->kind = (uint8_t)stripe_take(&o->c, STRIPE_REPEATED);
-        k->bit = k->detail != 0 ? EVENT_DETAIL_BIT(k->field) : EVENT_TOP_BIT(k->field);
+        k->bit = k->detail == STRIPE_IN_BODY ? EVENT_BODY_BIT(k->field)
+                 : k->detail != 0            ? EVENT_DETAIL_BIT(k->field)
+                                             : EVENT_TOP_BIT(k->field);
         /* No stored event has an enrichment, so such a field is one like those of a producer. */
         k->bit = k->bit == EVENT_ENRICHMENT ? EVENT_TOP_BIT(0) : k->bit;
     }
@@ -77,7 +79,7 @@ static void take_columns(struct opening *o)
 static void take_layout(struct opening *o, struct stripe_layout *l)
 {
     const struct stripe *s = o->stripe;
-    bool is_in_detail = false;
+    int depth = 0;
 
     l->detail = (uint8_t)stripe_take(&o->c, EVENT_NUMBERS - 1);
     l->steps = (uint8_t)stripe_take(&o->c, STRIPE_STEPS_MAX);
@@ -85,9 +87,9 @@ static void take_layout(struct opening *o, struct stripe_layout *l)
     for (unsigned i = 0; !o->c.is_bad && i < l->steps; i++) {
         const unsigned step = l->step[i];
 
-        if (step == STEP_OPEN_DETAIL || step == STEP_CLOSE_DETAIL) {
-            o->c.is_bad = is_in_detail != (step == STEP_CLOSE_DETAIL);
-            is_in_detail = !is_in_detail;
+        if (step == STEP_OPEN_DETAIL || step == STEP_OPEN_BODY || step == STEP_CLOSE) {
+            o->c.is_bad = step == STEP_CLOSE ? depth == 0 : depth != (step == STEP_OPEN_BODY);
+            depth += step == STEP_CLOSE ? -1 : 1;
             l->fields |= EVENT_TOP_BIT(l->detail);
         } else if (step < STEPS) {
             l->fields |= step == STEP_TYPE   ? EVENT_TOP_BIT(sluice_v1_Event_type_tag)
@@ -99,7 +101,7 @@ static void take_layout(struct opening *o, struct stripe_layout *l)
             o->c.is_bad = true;
         }
     }
-    o->c.is_bad |= is_in_detail;
+    o->c.is_bad |= depth != 0;
 }
 
 static struct stripe_piece take_piece(struct opening *o)
@@ -171,7 +173,7 @@ static int take_directory(struct opening *o)
     struct stripe *s = o->stripe;
     struct stripe_cursor *c = &o->c;
 
-    c->is_bad = stripe_take(c, STRIPE_VERSION) != STRIPE_VERSION;
+    c->is_bad = stripe_take(c, STRIPE_VERSION) == 0;
     s->first = stripe_take(c, UINT64_MAX - STRIPE_RECORDS_MAX);
     s->records = (uint32_t)stripe_take(c, STRIPE_RECORDS_MAX);
     s->symbols = (uint32_t)stripe_take(c, STRIPE_EVENTS_MAX);

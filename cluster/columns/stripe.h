@@ -94,6 +94,7 @@ struct stripe_column {
     uint8_t detail; /* 0: it is a field of Event itself */
     uint8_t kind;   /* enum wire_type, or STRIPE_REPEATED */
 };
+#define STRIPE_IN_BODY  1u /* in place of a detail: it is a field of the message in Custom.body */
 #define STRIPE_REPEATED 7u /* neighbours with the same number, as bytes with their tags */
 
 struct stripe {

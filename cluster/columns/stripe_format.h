@@ -31,14 +31,23 @@
 
 #include "cluster/columns/stripe.h"
 
-#define STRIPE_VERSION       1u
+#define STRIPE_VERSION       2u /* version 1 has no STEP_OPEN_BODY */
 #define STRIPE_STEPS_MAX     96u
 #define STRIPE_WORDS_MAX     64u /* texts in a chunk's dictionary */
 #define STRIPE_DIRECTORY_MAX (2 * STRIPE_PAYLOAD_MAX)
 #define STRIPE_SLACK_BYTES   16u
 
-/* The steps of a layout that are no column. */
-enum step { STEP_TYPE, STEP_TIME, STEP_SYMBOL, STEP_OPEN_DETAIL, STEP_CLOSE_DETAIL, STEPS };
+/* The steps of a layout that are no column. STEP_CLOSE ends the body if that is open, and else the
+ * detail. */
+enum step {
+    STEP_TYPE,
+    STEP_TIME,
+    STEP_SYMBOL,
+    STEP_OPEN_DETAIL,
+    STEP_CLOSE,
+    STEP_OPEN_BODY,
+    STEPS
+};
 _Static_assert((unsigned)STEPS <= STRIPE_FIELDS && STRIPE_COLUMNS_MAX <= 256, "a step is a byte");
 _Static_assert(STRIPE_CHUNK_ROWS <= EVENT_VECTOR_ROWS, "a chunk fits into a vector");
 

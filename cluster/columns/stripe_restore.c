@@ -42,15 +42,15 @@ static inline uint8_t *put_field(uint8_t *to, const uint8_t *end, const struct s
     return end - to >= bytes ? put_bytes(to, v->text + (value >> 32), bytes) : NULL;
 }
 
-/* One byte in front of the detail is free for its length. */
-static inline uint8_t *close_detail(uint8_t *detail, uint8_t *end)
+/* One byte in front of the message is free for its length. */
+static inline uint8_t *close_message(uint8_t *message, uint8_t *end)
 {
-    const size_t bytes = (size_t)(end - detail), more = wire_varint_bytes(bytes) - 1;
+    const size_t bytes = (size_t)(end - message), more = wire_varint_bytes(bytes) - 1;
 
-    assert(detail != NULL && detail <= end);
+    assert(message != NULL && message <= end);
     if (more > 0)
-        memmove(detail + more, detail, bytes);
-    wire_put_varint(detail - 1, bytes);
+        memmove(message + more, message, bytes);
+    wire_put_varint(message - 1, bytes);
     return end + more;
 }
 
@@ -61,7 +61,7 @@ int stripe_restore_event(const struct stripe_reader *r, uint32_t chunk, uint32_t
     const struct stripe_vector *v = r->vector[chunk];
     const struct stripe_layout *l = &s->layout[stripe_value(&v[STRIPE_LAYOUT], row)];
     const uint8_t *const end = ret + UINT16_MAX, *step = l->step;
-    uint8_t *to = ret, *detail = NULL;
+    uint8_t *to = ret, *detail = NULL, *body = NULL;
 
     assert(row < s->chunk[chunk].rows && symbol < s->symbols);
     if (l == &s->layout[STRIPE_KEPT_WHOLE]) {
@@ -86,8 +86,12 @@ int stripe_restore_event(const struct stripe_reader *r, uint32_t chunk, uint32_t
         } else if (*step == STEP_OPEN_DETAIL) {
             *to = (uint8_t)(l->detail << 3 | WIRE_LENGTH);
             to = detail = to + 2;
+        } else if (*step == STEP_OPEN_BODY) {
+            *to = sluice_v1_Custom_body_tag << 3 | WIRE_LENGTH;
+            to = body = to + 2;
         } else {
-            to = close_detail(detail, to);
+            to = close_message(body ?: detail, to);
+            body = NULL;
         }
         if (to == NULL || to > end)
             return -EILSEQ;

@@ -110,7 +110,13 @@ static void put_any_event(struct buffer *b, const struct style *s)
     const uint64_t time_ns = SAMPLE_TIME_NS + any_number();
     const size_t first = b->bytes;
 
-    put_any_fields(&detail, s, true);
+    if (below(3) == 0) { /* Custom.body, which may be a message */
+        put_any_fields(&symbol, s, true);
+        buffer_put_field(&detail, sluice_v1_Custom_body_tag, symbol.at ?: "", symbol.bytes);
+        symbol.bytes = 0;
+    }
+    if (detail.bytes == 0 || below(s->odd_one_in) == 0)
+        put_any_fields(&detail, s, true);
     buffer_print(&symbol, "%0*u", below(s->odd_one_in) == 0 ? (int)below(100) : 0,
                  (unsigned)below(s->symbols));
     for (unsigned i = 0; i < 5 || b->bytes == first; i++) {

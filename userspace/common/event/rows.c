@@ -15,8 +15,7 @@
 #include "proto/event.pb.h"
 
 #define LIST_BYTES_MAX (EVENT_LEVELS_MAX * 56u) /* of the levels of a side, or of attributes */
-#define MINUTE_NS      (60 * NS_PER_S)
-#define VERBATIM       (ROWS_OF_QUOTE - 1) /* in place of a member: the column `verbatim` */
+#define VERBATIM       (ROWS_OF_QUOTE - 1)      /* in place of a member: the column `verbatim` */
 
 /* --- cells ------------------------------------------------------------------------------------ */
 
@@ -388,7 +387,7 @@ int rows_event(struct rows *r, const void *event, size_t event_bytes, const void
     e = !rows_are_json(r) ? csv_event(r, views)
         : r->is_whole     ? json_whole(r, &views[0])
                           : json_chosen(r, views);
-    r->misfits += !r->is_whole && views[0].has_misfit;
+    r->has_misfits |= !r->is_whole && views[0].has_misfit;
     return end_row(r, begin, e);
 }
 
@@ -412,52 +411,10 @@ uint32_t rows_fields(const struct rows *r)
 
 /* --- counts ----------------------------------------------------------------------------------- */
 
-const char *rows_group_name(const sluice_v1_QueryRequest *r)
+/* Is this value of the field a number, true or false? NaN and the infinities are texts. */
+static bool is_unquoted(const struct schema_field *f, const char *value)
 {
-    switch (r->what) {
-    case sluice_v1_QueryRequest_What_BY_FIELD:
-        return r->group_field;
-    case sluice_v1_QueryRequest_What_BY_TYPE:
-        return "type";
-    case sluice_v1_QueryRequest_What_BY_SYMBOL:
-        return "symbol";
-    case sluice_v1_QueryRequest_What_BY_SOURCE:
-        return "source";
-    case sluice_v1_QueryRequest_What_BY_MINUTE:
-        return "minute";
-    default:
-        return NULL;
-    }
-}
-
-/* Returns the type's name as in events as JSON. */
-static void put_type(char ret[32], unsigned type, const char *(*type_name)(unsigned type))
-{
-    static const char *const own[] = { "0", "trade", "quote", "orderbook", "bar" };
-    const char *name = type <= sluice_v1_EventType_BAR     ? own[type]
-                       : type == sluice_v1_EventType_OTHER ? EXTRA_OTHER_NAME
-                       : type_name != NULL                 ? type_name(type)
-                                                           : NULL;
-
-    if (name != NULL)
-        snprintf(ret, 32, "%s", name);
-    else
-        snprintf(ret, 32, "%u", type);
-}
-
-const char *rows_group(char ret[ROWS_GROUP_BYTES], sluice_v1_QueryRequest_What what,
-                       const sluice_v1_QueryCount *count, enum time_form times,
-                       const char *(*type_name)(unsigned type))
-{
-    _Static_assert(ROWS_GROUP_BYTES >= TEXT_TIME_BYTES_MAX, "a time fits");
-    if (what == sluice_v1_QueryRequest_What_BY_TYPE) {
-        put_type(ret, count->type, type_name);
-    } else if (what == sluice_v1_QueryRequest_What_BY_MINUTE) {
-        time_form_put_period(ret, times, count->minute * MINUTE_NS, false);
-    } else {
-        return count->name;
-    }
-    return ret;
+    return f->wire != WIRE_LENGTH && f->kind != SCHEMA_ENUM && strpbrk(value, "NI") == NULL;
 }
 
 int rows_count(struct rows *r, sluice_v1_QueryRequest_What what, const sluice_v1_QueryCount *count,
@@ -466,15 +423,21 @@ int rows_count(struct rows *r, sluice_v1_QueryRequest_What what, const sluice_v1
     char made[ROWS_GROUP_BYTES], events[24];
     const char *group = rows_group(made, what, count, r->columns.times, type_name);
     const bool group_is_number =
-        what == sluice_v1_QueryRequest_What_BY_MINUTE && r->columns.times == TIME_FORM_MS;
+        count->has_no_value ||
+        (what == sluice_v1_QueryRequest_What_BY_MINUTE && r->columns.times == TIME_FORM_MS);
     const size_t begin = begin_row(r);
 
     *text_uint64_put(events, count->events) = '\0';
     for (unsigned i = 0; i < r->columns.n; i++) {
         const bool is_count = r->columns.at[i] == ROWS_COUNT_EVENTS;
+        const struct schema_field *f = r->columns.field[i];
         const char *text = is_count ? events : group;
 
-        add_cell(r, i, text, strlen(text), is_count || group_is_number);
+        if (f != NULL && text[0] == '\0' && !group_is_number && !rows_are_json(r))
+            add_cell(r, i, "\"\"", 2, true); /* an empty text is a value */
+        else
+            add_cell(r, i, text, strlen(text),
+                     is_count || group_is_number || (f != NULL && is_unquoted(f, text)));
     }
     return end_row(r, begin, 0);
 }

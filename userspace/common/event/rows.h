@@ -19,11 +19,12 @@
 #include "proto/admin.pb.h"
 #include "schema/schemas.h"
 
-#define ROWS_GROUP_BYTES 40u
-#define ROWS_COLUMNS_MAX 96u
-#define ROWS_NAME_BYTES  48u /* of all but a schema's fields */
-#define ROWS_PATH_BYTES  200u
-#define ROWS_OF_QUOTE    128u /* added to a member's number: it is that of a trade's quote */
+#define ROWS_GROUP_BYTES  40u
+#define ROWS_COLUMNS_MAX  96u
+#define ROWS_NAME_BYTES   48u /* of all but a schema's fields */
+#define ROWS_PATH_BYTES   200u
+#define ROWS_NAME_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_."
+#define ROWS_OF_QUOTE     128u /* added to a member's number: it is that of a trade's quote */
 
 /* The last two are JSON with the events in another shape: see event_json.h. */
 enum rows_format { ROWS_JSON, ROWS_CSV, ROWS_CSV_VERBATIM, ROWS_ENVELOPE, ROWS_ORIGINAL };
@@ -36,8 +37,7 @@ struct rows_columns {
     unsigned n;
     uint8_t at[ROWS_COLUMNS_MAX];
     const char *name[ROWS_COLUMNS_MAX];
-    const struct schema_field
-        *field[ROWS_COLUMNS_MAX]; /* if not NULL, it stands in place of `at` */
+    const struct schema_field *field[ROWS_COLUMNS_MAX]; /* if not NULL, the column has this field */
     /* If the user has chosen no columns: those of these schemas follow. A row's message is in them,
      * and not in `body`. */
     struct schemas whole;
@@ -57,7 +57,7 @@ struct rows {
     bool has_rows;
     bool is_whole;     /* no columns were chosen, so events have all members */
     bool has_messages; /* it is a whole CSV, and columns.whole has a schema */
-    uint64_t misfits;  /* rows with a chosen field that does not fit its schema */
+    bool has_misfits;  /* a row had a chosen field that does not fit its schema */
     struct rows_columns columns;
     struct rows_key key[ROWS_COLUMNS_MAX];
 };
@@ -93,6 +93,12 @@ uint32_t rows_fields(const struct rows *r);
 /* Writes the same as rows_event() for each row. Columns were chosen, and need no enrichment. */
 int rows_vectors(struct rows *r, const struct event_vectors *events);
 
+/* For FLAG_CALL: takes the value of --group-by into a request. */
+#define ROWS_GROUPS "type, symbol, source, minute, or a field like execution.account"
+int rows_take_group(void *request, const char *name, const char *value);
+/* Finds the group_field of a request. Returns 0, or -EINVAL and a sentence. */
+int rows_group_field(const sluice_v1_QueryRequest *r, const struct schema_field **ret,
+                     char error[SCHEMA_ERROR_BYTES]);
 /* What the counts are grouped by: "symbol"; NULL: by nothing. */
 const char *rows_group_name(const sluice_v1_QueryRequest *r);
 /* The name of one group. Returns ret, or a part of count. */

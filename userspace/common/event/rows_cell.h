@@ -9,8 +9,9 @@
 
 #include "event/rows.h"
 
-/* The room for a cell's key, its punctuation, and a number or a time. */
-#define ROWS_CELL_BYTES (sizeof(struct rows_key) + 64u)
+/* The room for a cell's punctuation, and a number, a time or an enum's value; and with its key. */
+#define ROWS_VALUE_BYTES (SCHEMA_NAME_MAX + 32u)
+#define ROWS_CELL_BYTES  (sizeof(struct rows_key) + ROWS_VALUE_BYTES)
 /* Each byte of a text needs so many more. */
 #define ROWS_ESCAPE_BYTES 6u
 

@@ -1,10 +1,11 @@
 /*
- * rows_vectors.c - writes vectors of trades or quotes as the lines that rows.c makes of events.
+ * rows_vectors.c - writes vectors of events as the lines that rows.c makes of events.
  *
  * It first finds the vectors of each column, and makes room for all rows. The loop over the rows
  * then has no call and no check for room, except for a text that needs quotes or escapes.
  */
 #include <errno.h>
+#include <stdlib.h>
 
 #include "base/digits.h"
 #include "event/event_member.h"
@@ -23,6 +24,7 @@ struct cell {
     const uint64_t *pair;       /* if not NULL, a 0 is no value where this is 0, too */
     const uint64_t *quote_time; /* if not NULL, a row has no value where this is 0 */
     const char *const *words;   /* of a side, or the one name of the type */
+    struct body_node *node;     /* of a schema's field */
     /* The text of the last time, up to its decimals. */
     uint64_t second;
     char second_text[TEXT_TIME_BYTES_MAX];
@@ -35,16 +37,18 @@ static void find_cell(struct cell *c, const struct event_vectors *events, unsign
     const struct event_vectors *in = at >= ROWS_OF_QUOTE ? events->quote : events;
     const struct member *m = event_member_at(at % ROWS_OF_QUOTE);
     const bool is_trade = in != NULL && in->type == sluice_v1_EventType_TRADE;
-    const unsigned number = m->top ?: is_trade ? m->trade : m->quote;
+    const bool is_own = in != NULL && in->type >= SETTINGS_CUSTOM_MIN;
+    const unsigned number = m->top ?: is_own ? m->custom : is_trade ? m->trade : m->quote;
     const uint32_t detail = is_trade ? sluice_v1_Event_trade_tag : sluice_v1_Event_quote_tag;
 
     assert(m->enrichment == 0);
     *c = (struct cell){ .kind = m->kind, .second = UINT64_MAX };
-    if (in == NULL || number == 0 || !event_member_has_vector(m, is_trade))
+    if (in == NULL || number == 0 ||
+        ((m->top != 0 || !is_own) && !event_member_has_vector(m, is_trade)))
         return;
     if (m->kind == KIND_TYPE) {
         c->number = none;
-        c->words = &types[!is_trade];
+        c->words = is_own ? &in->own_name : &types[!is_trade];
     } else {
         c->number = (m->top != 0 ? in->top : in->detail)[number].number;
         c->text = (m->top != 0 ? in->top : in->detail)[number].text;
@@ -57,19 +61,47 @@ static void find_cell(struct cell *c, const struct event_vectors *events, unsign
     c->quote_time = in != events ? in->top[sluice_v1_Event_timestamp_ns_tag].number : NULL;
 }
 
+/* Checks the values of a schema's field, and notes if one does not fit. */
+static int find_nodes(struct cell *c, const struct event_vectors *events,
+                      const struct schema_field *f, bool *has_misfits)
+{
+    struct body_cell of_top[EVENT_VECTOR_ROWS];
+
+    *c = (struct cell){ .kind = KIND_FIELD };
+    if (f->schema->type != events->type)
+        return 0;
+    if ((c->node = malloc(events->rows * sizeof *c->node)) == NULL)
+        return -ENOMEM;
+    events->body(events, schema_top(f), 0, events->rows, of_top);
+    for (uint32_t i = 0; i < events->rows; i++) {
+        struct body_check check = { 0 };
+
+        c->node[i] = body_field(&check, f, of_top[i]);
+        *has_misfits |= check.fault != BODY_FITS;
+    }
+    return 0;
+}
+
 static size_t room_for(const struct cell *c, uint32_t rows)
 {
     size_t text_bytes = 0;
 
+    /* That is also enough for base64. */
+    for (uint32_t i = 0; c->node != NULL && i < rows; i++)
+        if (c->node[i].field != NULL && c->node[i].field->wire == WIRE_LENGTH)
+            text_bytes += c->node[i].cell.number;
+
     if (c->number != NULL && (c->kind == KIND_TEXT || c->kind == KIND_ID))
         for (uint32_t i = 0; i < rows; i++)
             text_bytes += c->quote_time == NULL || c->quote_time[i] != 0 ? c->number[i] : 0;
-    return rows * ROWS_CELL_BYTES + ROWS_ESCAPE_BYTES * text_bytes;
+    return rows * ROWS_VALUE_BYTES + ROWS_ESCAPE_BYTES * text_bytes;
 }
 
 INLINE bool has_value(const struct cell *c, uint32_t i)
 {
-    if (c->number == NULL || (c->quote_time != NULL && c->quote_time[i] == 0))
+    if (c->number == NULL)
+        return c->node != NULL && c->node[i].field != NULL;
+    if (c->quote_time != NULL && c->quote_time[i] == 0)
         return false;
     if (c->number[i] != 0)
         return c->kind != KIND_SIDE || c->number[i] < _sluice_v1_Side_ARRAYSIZE;
@@ -129,8 +161,25 @@ INLINE char *quoted(char *to, char *end, bool is_json)
     return end;
 }
 
+static char *put_node(char *to, const struct rows *r, struct body_node n)
+{
+    char made[BODY_MADE_BYTES + 16];
+    const struct value v = body_value(n, r->columns.times == TIME_FORM_MS, made);
+    const bool is_json = rows_are_json(r);
+    char *end;
+
+    if (v.kind == VALUE_NUMBER)
+        return (char *)memcpy(to, made, BODY_NUMBER_BYTES) + v.bytes;
+    if (n.field->kind == SCHEMA_STRING && v.bytes > 0 &&
+        (end = put_plain(to + is_json, n.cell.data, v.bytes)) != NULL)
+        return quoted(to, end, is_json);
+    return rows_put_value(to, r, v);
+}
+
 INLINE char *put_value(char *to, const struct rows *r, struct cell *c, uint32_t i, bool is_json)
 {
+    if (c->kind == KIND_FIELD)
+        return put_node(to, r, c->node[i]);
     const uint64_t n = c->number[i];
     char *end;
 
@@ -182,26 +231,41 @@ INLINE char *put_row(char *to, struct rows *r, struct cell *cell, uint32_t i, bo
     return to;
 }
 
-int rows_vectors(struct rows *r, const struct event_vectors *events)
+static int put_rows(struct rows *r, struct cell *cell, uint32_t rows)
 {
     const bool is_json = rows_are_json(r);
-    struct cell cell[ROWS_COLUMNS_MAX];
     size_t room = 0;
     char *to;
 
-    assert(!r->is_whole && events->rows <= EVENT_VECTOR_ROWS);
-    for (unsigned k = 0; k < r->columns.n; k++) {
-        find_cell(&cell[k], events, r->columns.at[k]);
-        room += room_for(&cell[k], events->rows);
-    }
+    for (unsigned k = 0; k < r->columns.n; k++)
+        room += room_for(&cell[k], rows) + (size_t)rows * r->key[k].bytes;
     to = buffer_room(r->out, room);
     if (to == NULL)
         return -ENOMEM;
-    for (uint32_t i = 0; i < events->rows; i++) {
+    for (uint32_t i = 0; i < rows; i++) {
         to = is_json ? put_row(to, r, cell, i, true) : put_row(to, r, cell, i, false);
         if (to == NULL)
             return -EBADMSG;
         r->out->bytes = (size_t)(to - r->out->at);
     }
     return 0;
+}
+
+int rows_vectors(struct rows *r, const struct event_vectors *events)
+{
+    struct cell cell[ROWS_COLUMNS_MAX];
+    unsigned found = 0;
+    int e = 0;
+
+    assert(!r->is_whole && events->rows <= EVENT_VECTOR_ROWS);
+    for (; e == 0 && found < r->columns.n; found++) {
+        if (r->columns.field[found] != NULL)
+            e = find_nodes(&cell[found], events, r->columns.field[found], &r->has_misfits);
+        else
+            find_cell(&cell[found], events, r->columns.at[found]);
+    }
+    e = e ?: put_rows(r, cell, events->rows);
+    while (found > 0)
+        free(cell[--found].node);
+    return e;
 }

@@ -8,7 +8,7 @@
 #define SLUICE_SERVE_QUERY_FLAGS_H
 
 #include "base/options/command_line.h"
-#include "event/time_form.h"
+#include "event/rows.h"
 #include "net/watch_list.h"
 #include "query/bars/options.h"
 #include "query/market/market.h"
@@ -57,14 +57,14 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
     ROW(EVENTS, "count", NULL, FLAG_SET(request.what, sluice_v1_QueryRequest_What_COUNT), \
         "only the number of events") \
     ROW(EVENTS, "group-by", "WHAT", \
-        FLAG_CHOICE(request.what, "type|symbol|source|minute", \
-                    .min = sluice_v1_QueryRequest_What_BY_TYPE), \
-        "the number of events for each type, symbol, source or minute") \
+        FLAG_CALL(request, rows_take_group, .takes = ROWS_GROUPS), \
+        "the number of events for each type, symbol, source or minute, or for\n" \
+        "each value of a field like execution.account") \
     ROW(NO_ROUTE, "bars", "LENGTH", FLAG_CALL(request, bars_take_length, .takes = BARS_LENGTHS), \
         "open, high, low, close and volume: 1s, 5m, 1h, 1d, 1w, 1mo and so on") \
     ROW(NO_ROUTE, "latest", NULL, FLAG_SET(request.market, sluice_v1_QueryRequest_Market_LATEST), \
-        "the last trade and quote of each symbol; with --to TIME, those\n" \
-        "before that moment") \
+        "the last trade and quote of each symbol, or its last event of your own\n" \
+        "--type; with --to TIME, those before that moment") \
     ROW(EVENTS, "with-quote", NULL, \
         FLAG_SET(request.market, sluice_v1_QueryRequest_Market_WITH_QUOTE), \
         "trades, each with the quote that was in force") \

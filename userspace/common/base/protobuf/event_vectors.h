@@ -1,6 +1,7 @@
 /*
- * event_vectors.h - sets of an event's fields, and some trades or quotes with a vector for each
- * field. A reader that names its fields saves the query from decoding the others.
+ * event_vectors.h - sets of an event's fields, and some events of one type with a vector for each
+ * field. A reader that names its fields saves the query from decoding the others. One that names
+ * Custom.body gets no vectors of a type with a schema.
  *
  * Thread:  any; no state.
  * Memory:  vectors are borrowed from the query, until the function that gets them returns.
@@ -36,8 +37,9 @@ struct event_vector {
 /* Events of one type that have their own detail, with valid scales. None of them has `extra`,
  * attributes, a trace, or fields of the producer, and none cancels or corrects a trade. */
 struct event_vectors {
-    uint32_t rows; /* at most EVENT_VECTOR_ROWS */
-    uint8_t type;  /* TRADE, QUOTE, or one with a schema */
+    uint32_t rows;        /* at most EVENT_VECTOR_ROWS */
+    uint8_t type;         /* TRADE, QUOTE, or one with a schema */
+    const char *own_name; /* of a type with a schema */
     /* By the number of the field. Only those are set that the reader has named. Of Event, that can
      * be its source, id, timestamp and symbol. */
     struct event_vector top[EVENT_NUMBERS], detail[EVENT_NUMBERS];

@@ -64,6 +64,13 @@ static void warn_of_withdrawn(const sluice_v1_QueryEnd *end)
                   end->withdrawal);
 }
 
+static void warn_of_misfits(void)
+{
+    fputs("sluice: warning: some events do not fit their schema, so they lack fields that this "
+          "query reads; --where '{\"schemaError\": [{\"exists\": true}]}' lists them\n",
+          stderr);
+}
+
 int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end, bool is_written)
 {
     const uint64_t rounded =
@@ -78,6 +85,8 @@ int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end, bo
     rc = cli_finish(CLI_OK);
     if (rc == CLI_OK && e < 0)
         return cli_error(CLI_REFUSED, "the output cannot be written: %s", strerror(-e));
+    if (end->misfits != 0 || (!is_written && o->export != NULL && export_misfits(o->export) != 0))
+        warn_of_misfits();
     if (rounded > 0)
         fprintf(stderr,
                 "sluice: events with a rounded price or size: %" PRIu64

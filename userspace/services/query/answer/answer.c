@@ -14,6 +14,7 @@
 #include "base/job/budget.h"
 #include "cluster/log/epoch.h"
 #include "cluster/disk/tiers.h"
+#include "event/rows.h"
 #include "pattern/pattern_set.h"
 #include "query/answer/unreplaced.h"
 #include "query/bars/bars.h"
@@ -154,7 +155,7 @@ static void take_symbols_of_pattern(struct asking *a)
         a->query.match = NULL;
 }
 
-/* If only built-in types can match, as for `size`, the query reads no others. */
+/* If only some types can match, as for `size` or `execution.qty`, the query reads no others. */
 static void take_types_of_pattern(struct asking *a)
 {
     static const char *const name[] = { [sluice_v1_EventType_TRADE] = "trade",
@@ -165,12 +166,42 @@ static void take_types_of_pattern(struct asking *a)
     struct query *q = &a->query;
 
     if (q->types > 0 || a->request->market != sluice_v1_QueryRequest_Market_NO_MARKET ||
-        a->request->what >= sluice_v1_QueryRequest_What_BARS ||
+        a->request->what >= sluice_v1_QueryRequest_What_BARS || /* BY_FIELD has its type */
         pattern_may_match_type(p, EXTRA_OTHER_NAME))
         return;
     for (uint8_t type = sluice_v1_EventType_TRADE; type <= sluice_v1_EventType_BAR; type++)
         if (pattern_may_match_type(p, name[type]))
             q->type[q->types++] = type;
+    for (uint8_t type = SETTINGS_CUSTOM_MIN; type < SETTINGS_TYPES; type++) {
+        const struct schema *s = schemas_of_type(type);
+
+        if (s == NULL || !pattern_may_match_type(p, schema_name(s)))
+            continue;
+        if (q->types == QUERY_NAMES_MAX) {
+            q->types = 0;
+            return;
+        }
+        q->type[q->types++] = type;
+    }
+}
+
+/* Counts by a field are of the field's type. */
+static int take_group_field(struct asking *a, char error[ANSWER_ERROR_BYTES])
+{
+    struct query *q = &a->query;
+
+    _Static_assert(ANSWER_ERROR_BYTES >= SCHEMA_ERROR_BYTES, "the sentence fits");
+    if (a->request->what != sluice_v1_QueryRequest_What_BY_FIELD)
+        return 0;
+    if (rows_group_field(a->request, &q->group_field, error) < 0)
+        return -EINVAL;
+    const uint8_t type = (uint8_t)q->group_field->schema->type;
+
+    if (q->types > 1 || (q->types == 1 && q->type[0] != type))
+        return refuse(error, -EINVAL, "counts by a field are of that field's type, and no other");
+    q->type[0] = type;
+    q->types = 1;
+    return 0;
 }
 
 static int take_pattern(struct asking *a, char error[ANSWER_ERROR_BYTES])
@@ -234,7 +265,7 @@ static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
     if (r->as_of_index != 0 && r->as_of_index < q->last)
         q->last = r->as_of_index;
     e = r->as_of_ns != 0 ? take_as_of_time(a, error) : 0;
-    return e ?: take_names(a, error) ?: take_pattern(a, error);
+    return e ?: take_names(a, error) ?: take_group_field(a, error) ?: take_pattern(a, error);
 }
 
 static int is_asked_withdrawn(void *arg, const struct event_out *event)
@@ -282,9 +313,12 @@ static int find_dates(struct asking *a)
                ?: a->result->late;
 }
 
-static int give_count(const struct answer_sink *sink, const struct query_count *count)
+static int give_count(const struct asking *a, const struct query_count *count)
 {
-    sluice_v1_QueryCount m = { .type = count->type,
+    const struct answer_sink *sink = a->sink;
+    const bool is_of_field = a->query.group_field != NULL;
+    sluice_v1_QueryCount m = { .type = is_of_field ? 0 : count->type,
+                               .has_no_value = is_of_field && count->type != 0,
                                .minute = count->minute,
                                .events = count->events };
 
@@ -300,6 +334,7 @@ static int give_counts(struct asking *a)
         [sluice_v1_QueryRequest_What_BY_SYMBOL] = GROUP_SYMBOL,
         [sluice_v1_QueryRequest_What_BY_SOURCE] = GROUP_SOURCE,
         [sluice_v1_QueryRequest_What_BY_MINUTE] = GROUP_MINUTE,
+        [sluice_v1_QueryRequest_What_BY_FIELD] = GROUP_FIELD,
     };
     const enum query_group group = groups[a->request->what];
     struct query_count *counts = NULL, none = { 0 };
@@ -311,9 +346,9 @@ static int give_counts(struct asking *a)
         e = standing_counts(a->from->parts, &a->query, group, &counts, &n, a->result);
     if (e == 0 && n == 0 && a->request->what == sluice_v1_QueryRequest_What_COUNT &&
         !a->result->late && !a->result->full)
-        e = give_count(a->sink, &none);
+        e = give_count(a, &none);
     for (size_t i = 0; e == 0 && i < n && (a->request->limit == 0 || i < a->request->limit); i++)
-        e = give_count(a->sink, &counts[i]);
+        e = give_count(a, &counts[i]);
     free(counts);
     return e;
 }
@@ -393,7 +428,7 @@ static int give(struct asking *a, char error[ANSWER_ERROR_BYTES])
     case sluice_v1_QueryRequest_What_BARS_WITH_OPTIONS:
         return give_bars(a, error);
     default:
-        return r->what > sluice_v1_QueryRequest_What_BARS ? -EOPNOTSUPP : give_counts(a);
+        return rows_are_counts(r) ? give_counts(a) : -EOPNOTSUPP;
     }
 }
 
@@ -403,6 +438,7 @@ static int give_and_count(struct asking *a, char error[ANSWER_ERROR_BYTES])
     struct query asked = a->query;
     const int e = give(a, error);
 
+    asked.group_field = NULL;
     if (a->result->bars_to_ns != 0) {
         asked.from_ns = a->result->bars_from_ns;
         asked.to_ns = a->result->bars_to_ns;
@@ -426,6 +462,9 @@ const char *query_sentence(int e)
                "--missing`; a running node does so by itself";
     case -E2BIG:
         return "there are more than a million groups; ask for a shorter time, or fewer symbols";
+    case -EDOM:
+        return "the field has a value of more than 80 bytes, or one with a NUL, which cannot be "
+               "the name of a group";
     case -EMLINK:
         return "this time and the week after it have more than 500000 cancels and corrections; ask "
                "for a shorter time or fewer symbols, or for events with --as-sent";
@@ -489,6 +528,7 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
         e = give_and_count(a, error);
     if (a->dates != NULL)
         ret->date_doubt = a->dates->doubt;
+    ret->has_misfits |= a->matcher.has_misfits;
     ret->needs_lost_pack = e == -EREMOTEIO && tiers_error_is_of_hole();
     if (e >= 0 && a->hole != NULL) {
         ret->needs_lost_pack = true;

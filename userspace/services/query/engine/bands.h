@@ -1,5 +1,6 @@
 /*
- * bands.h - divides the prices, sizes and counts of plain rows at the numbers of a pattern.
+ * bands.h - divides the numbers of plain rows at those of a pattern: prices, sizes and counts, and
+ * the numbers in the outer message of a schema.
  *
  * For {"price": [{"numeric": [">", 100]}]}, a price has one of three bands: below 100, at it, or
  * above it. A pattern treats all numbers of a band alike, so it need not be asked for each price.
@@ -15,19 +16,24 @@
 #define BANDS_CUTS_MAX 8u /* of a field; a number of the pattern makes one or two */
 
 struct bands {
-    uint8_t type;    /* TRADE or QUOTE */
-    uint32_t fields; /* that the bands stand for, with their scales; 0: there are too many cuts */
+    uint8_t type;    /* TRADE, QUOTE, or one with a schema */
+    uint32_t fields; /* of a trade or quote: those that the bands stand for, with their scales */
     uint64_t keys;   /* a key is below this */
-    unsigned n;
+    unsigned n;      /* also 0 if there are too many cuts */
     struct banded {
         uint8_t field, scale_field, cuts;
         bool is_price;
-        __int128 cut[BANDS_CUTS_MAX]; /* in units of 10^-18; a band ends with each */
+        const struct schema_field *of; /* if not NULL, it is in place of the above fields */
+        /* A band ends with each. They are units of 10^-18, or for `of` as by rank_of() in bands.c. */
+        __int128 cut[BANDS_CUTS_MAX];
     } of[EVENT_NUMBERS];
 };
 
-/* fields: those that the pattern reads. */
-void bands_init(struct bands *ret, const struct pattern *p, uint32_t fields, uint8_t type);
+/* fields: those that the pattern reads. The schema is the type's, or NULL. */
+void bands_init(struct bands *ret, const struct pattern *p, uint32_t fields, uint8_t type,
+                const struct schema *schema);
+/* Do the keys of bands_find() take the place of this column? */
+bool bands_stand_for(const struct bands *b, const struct stripe_column *c);
 
 /* Gives each plain row of a loaded chunk a key, which tells the bands of all its numbers. */
 void bands_find(const struct bands *b, const struct scan *s, unsigned chunk,

@@ -6,7 +6,9 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "event/event_message.h"
 #include "proto/event.pb.h"
 #include "query/engine/scans.h"
 #include "query/engine/visible.h"
@@ -29,6 +31,7 @@ struct counting {
     uint64_t *here;
     struct index_cache cache; /* of its symbols */
     struct selection selection;
+    struct event_view view; /* for GROUP_FIELD */
 };
 
 static void groups_fini(struct groups *g)
@@ -77,6 +80,52 @@ static int take(struct counting *c, uint64_t minute, uint32_t kind, uint32_t row
     default:
         return add(c, 0, "", 0, n);
     }
+}
+
+/* --- groups by a field ------------------------------------------------------------------------ */
+
+static int add_value(struct counting *c, struct body_node node)
+{
+    const struct value v = body_value(node, false, c->view.made);
+
+    if (v.kind == VALUE_NONE)
+        return add(c, 1, "", 0, 1);
+    if (v.bytes >= sizeof(struct query_name) || memchr(v.text, '\0', v.bytes) != NULL)
+        return -EDOM;
+    return add(c, 0, v.text, v.bytes, 1);
+}
+
+static int count_by_field(struct counting *c, const struct event_out *event)
+{
+    int e = event_view_init(&c->view, event->event, event->event_bytes, NULL, 0, NULL);
+
+    e = e ?: add_value(c, event_message_field(&c->view, c->run.query->group_field));
+    c->run.result->has_misfits |= c->view.has_misfit;
+    return e;
+}
+
+static int count_scan_by_field(void *counting, struct scan *s)
+{
+    struct counting *c = counting;
+    const struct schema_field *f = c->run.query->group_field;
+    struct body_cell cell[STRIPE_CHUNK_ROWS];
+    struct event_out event;
+    int e = 0;
+
+    for (uint32_t i = 0; e == 0 && i < s->rows; i++) {
+        const uint8_t simple = ROW_IS_PLAIN | ROW_MATCHES;
+        struct body_check check = { 0 };
+
+        if (i % STRIPE_CHUNK_ROWS == 0)
+            scan_body_cells(s, schema_top(f), s->row + i, MIN(s->rows - i, STRIPE_CHUNK_ROWS),
+                            cell);
+        if ((s->row[i].flags & simple) == simple)
+            e = add_value(c, body_field(&check, f, cell[i % STRIPE_CHUNK_ROWS]));
+        else if ((e = scan_event_matches(s, &s->row[i], &event)) == 1)
+            e = count_by_field(c, &event);
+        c->run.result->has_misfits |= check.fault != BODY_FITS;
+    }
+    return e;
 }
 
 /* --- stripes ---------------------------------------------------------------------------------- */
@@ -146,13 +195,15 @@ static int count_stripes(void *arg, const struct part_list *stripes, uint64_t fr
                          uint64_t to_ns)
 {
     struct counting *c = arg;
-    const uint32_t fields =
-        c->group == GROUP_SOURCE ? EVENT_TOP_BIT(sluice_v1_Event_source_tag) : 0;
+    const struct schema_field *f = c->group == GROUP_FIELD ? c->run.query->group_field : NULL;
+    const uint32_t fields = f != NULL                  ? EVENT_BODY_BIT(schema_top(f)->number)
+                            : c->group == GROUP_SOURCE ? EVENT_TOP_BIT(sluice_v1_Event_source_tag)
+                                                       : 0;
 
     return scans_visit(
         &c->run, stripes,
         &(struct scan_wish){ c->run.query, from_ns, to_ns, fields, .order = SCAN_BY_SYMBOL },
-        count_scan, c);
+        f != NULL ? count_scan_by_field : count_scan, c);
 }
 
 /* --- a part ----------------------------------------------------------------------------------- */
@@ -168,8 +219,10 @@ static int count_single(struct counting *c, struct opened *o, uint32_t row, uint
         return 0;
     e = selection_open(s, &c->run, o->part, o, row, from_ns, to_ns, false);
     while (e == 0 && (e = selection_next(s, &c->run)) == 1) {
-        e = c->run.query->match != NULL ? selection_read(s, &c->run, &event) : 1;
-        if (e == 1)
+        e = query_reads_events(c->run.query) ? selection_read(s, &c->run, &event) : 1;
+        if (e == 1 && c->group == GROUP_FIELD)
+            e = count_by_field(c, &event);
+        else if (e == 1)
             e = take(c, s->at.time_ns / INDEX_MINUTE_NS, s->at.kind, s->at.symbol, 1);
     }
     selection_close(s);
@@ -258,13 +311,13 @@ static int count_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to
 {
     struct counting *c = arg;
     const struct index_header *h = &o->index->header;
-    bool local = c->group != GROUP_NONE && c->group != GROUP_MINUTE;
+    bool local = c->group != GROUP_NONE && c->group != GROUP_MINUTE && c->group != GROUP_FIELD;
     struct part_list stripes = { 0 };
     int e;
 
     if (!opened_wants_any(o))
         return 0;
-    e = c->run.query->match != NULL ? stripes_list(&c->run, o->part, &stripes) : 0;
+    e = query_reads_events(c->run.query) ? stripes_list(&c->run, o->part, &stripes) : 0;
     if (e < 0 || stripes.n > 0) {
         e = e ?: count_stripes(c, &stripes, from_ns, to_ns);
         parts_put(&stripes);

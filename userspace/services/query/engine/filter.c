@@ -121,5 +121,7 @@ int matcher_matches(void *matcher, const struct event_out *event)
                         event->enrichment_bytes, m->type_name);
     if (e < 0 || !wants_type(m))
         return e;
-    return m->pattern != NULL ? pattern_match_event(m->pattern, m->view) : 1;
+    e = m->pattern != NULL ? pattern_match_event(m->pattern, m->view) : 1;
+    m->has_misfits |= m->view->has_misfit;
+    return e;
 }

@@ -3,7 +3,7 @@
  * readers that go through the log record by record, without an index. A matcher asks a pattern.
  *
  * Thread:  a filter any, since nothing changes after filter_init(); a matcher one at a time.
- * Memory:  a filter borrows the query. A matcher has 65 KiB if there is a pattern.
+ * Memory:  a filter borrows the query. A matcher has 91 KiB if there is a pattern.
  */
 #ifndef SLUICE_STORE_QUERY_FILTER_H
 #define SLUICE_STORE_QUERY_FILTER_H
@@ -27,6 +27,7 @@ struct matcher {
     struct event_view *view; /* NULL: every event matches */
     char other_type[QUERY_NAMES_MAX][EXTRA_TYPE_BYTES_MAX + 1];
     unsigned other_types;
+    bool has_misfits; /* it has wanted a field that does not fit its schema */
     const char *(*type_name)(unsigned type); /* of the users' own types; the owner's, may be NULL */
 };
 

@@ -11,6 +11,7 @@
  * Limits:  a query ends at its deadline, or after it has looked at events_read_max events, and says
  *          so.
  * Errors:  -EILSEQ: damage; -EFBIG: see PARTS_WITHOUT_BYTES_MAX; -E2BIG: too many groups;
+ *          -EDOM: a value is no name for a group;
  *          -EREMOTEIO and -ENOKEY: a pack cannot be read now, and tiers_error() says why.
  */
 #ifndef SLUICE_STORE_QUERY_QUERY_H
@@ -62,6 +63,7 @@ struct query {
     /* Does the event match? 1, 0 or a negative errno. NULL: all do. */
     int (*match)(void *arg, const struct event_out *event);
     void *match_arg;
+    const struct schema_field *group_field; /* for GROUP_FIELD: a scalar, outside of any list */
     /* For query_events() of named symbols, oldest first: the next moment, from time_ns on, at which
      * their last events are needed. Those that others replace until then may be left out. */
     uint64_t (*needed_at)(void *arg, uint64_t time_ns);
@@ -85,6 +87,12 @@ struct query {
     void *skips_arg;
     struct query_gaps gaps;
 };
+
+/* Does a count have to look into each event? */
+static inline bool query_reads_events(const struct query *q)
+{
+    return q->match != NULL || q->group_field != NULL;
+}
 
 static inline const struct withdrawn *query_withdrawn(const struct query *q)
 {
@@ -119,6 +127,7 @@ struct query_result {
     /* In the order of the log: the wanted events that have expired, and the reason for an error. */
     uint64_t expired;
     struct follow_fault fault;
+    bool has_misfits;     /* it has wanted a field that does not fit its schema */
     bool needs_lost_pack; /* query_answer() has failed at a pack whose loss was accepted */
 };
 
@@ -185,12 +194,12 @@ int query_log_order(struct parts *p, const struct query *q, uint64_t limit,
                     struct query_place after, int (*each)(void *arg, const struct event_out *event),
                     void *arg, struct query_result *ret);
 
-enum query_group { GROUP_NONE, GROUP_TYPE, GROUP_SYMBOL, GROUP_SOURCE, GROUP_MINUTE };
+enum query_group { GROUP_NONE, GROUP_TYPE, GROUP_SYMBOL, GROUP_SOURCE, GROUP_MINUTE, GROUP_FIELD };
 
 struct query_count {
-    uint64_t minute; /* since 1970 */
-    uint8_t type;
-    struct query_name name; /* symbol or source */
+    uint64_t minute;        /* since 1970 */
+    uint8_t type;           /* with GROUP_FIELD: 1 if the events have no value there */
+    struct query_name name; /* symbol, source, or the field's value as JSON has it */
     uint64_t events;
 };
 

@@ -13,6 +13,7 @@
 #include "proto/event.pb.h"
 #include "query/engine/verdicts.h"
 #include "query/index/format/fields.h"
+#include "schema/schemas.h"
 
 #define SOURCE_BIT EVENT_TOP_BIT(sluice_v1_Event_source_tag)
 #define SCALE_BITS(Message)                                                                        \
@@ -38,10 +39,11 @@ struct scanning {
 
 static enum scan_message message_of(unsigned detail)
 {
-    return detail == sluice_v1_Event_trade_tag   ? SCAN_TRADE
-           : detail == sluice_v1_Event_quote_tag ? SCAN_QUOTE
-           : detail == 0                         ? SCAN_EVENT
-                                                 : SCAN_MESSAGES;
+    return detail == sluice_v1_Event_trade_tag    ? SCAN_TRADE
+           : detail == sluice_v1_Event_quote_tag  ? SCAN_QUOTE
+           : detail == sluice_v1_Event_custom_tag ? SCAN_CUSTOM
+           : detail == 0                          ? SCAN_EVENT
+                                                  : SCAN_MESSAGES;
 }
 
 static bool is_known(const struct stripe_column *c)
@@ -180,11 +182,14 @@ static void end(struct scanning *g)
 static void use_type(struct scanning *g, uint8_t type)
 {
     const struct stripe *t = g->scan->stripe;
+    const struct schema *schema = schemas_of_type(type);
     const unsigned detail = type == sluice_v1_EventType_TRADE   ? sluice_v1_Event_trade_tag
                             : type == sluice_v1_EventType_QUOTE ? sluice_v1_Event_quote_tag
+                            : schema != NULL                    ? sluice_v1_Event_custom_tag
                                                                 : EVENT_NUMBERS;
 
     g->type = type;
+    g->scan->schema = schema;
     for (uint32_t i = 0; i < t->layouts; i++) {
         const struct stripe_layout *l = &t->layout[i];
         bool is_plain =
@@ -193,11 +198,20 @@ static void use_type(struct scanning *g, uint8_t type)
                             (l->fields & EVENT_DETAIL_BIT(sluice_v1_Trade_trade_id_tag)) != 0;
 
         for (unsigned k = 0; is_plain && k < l->steps; k++)
-            is_plain = l->step[k] < STRIPE_FIELDS || is_known(&t->column[l->step[k]]);
+            is_plain = l->step[k] < STRIPE_FIELDS || is_known(&t->column[l->step[k]]) ||
+                       (schema != NULL && t->column[l->step[k]].detail == STRIPE_IN_BODY);
+        is_plain = is_plain && (schema == NULL || scan_body_fits(t, l, schema));
         g->layout_flags[i] = (is_plain ? ROW_IS_PLAIN : 0) |
                              (has_id || i == STRIPE_KEPT_WHOLE ? ROW_HAS_TRADE_ID : 0) |
                              (g->query->match == NULL ? ROW_MATCHES : 0);
     }
+}
+
+static uint32_t scale_bits(unsigned type)
+{
+    return type == sluice_v1_EventType_TRADE   ? SCALE_BITS(Trade)
+           : type == sluice_v1_EventType_QUOTE ? SCALE_BITS(Quote)
+                                               : 0;
 }
 
 /* Fills g->flags from the layouts and the scales. Returns whether all rows are plain. */
@@ -220,7 +234,7 @@ static bool mark_rows(struct scanning *g, uint8_t chunk)
         memset(g->flags, all, rows);
     for (uint32_t i = 0, n = layout->mask != 0 ? rows : 0; i < n; i++)
         all &= g->flags[i] = g->layout_flags[layout->value[i]];
-    for (unsigned k = 0; k < 2; k++)
+    for (unsigned k = 0; k < 2 && scale_bits(g->type) != 0; k++)
         for (uint32_t i = 0; scale[k]->highest > DECIMAL_SCALE_MAX && i < rows; i++)
             if (stripe_value(scale[k], i) > DECIMAL_SCALE_MAX)
                 all &= g->flags[i] &= (uint8_t)~ROW_IS_PLAIN;
@@ -352,7 +366,7 @@ static int scan_chunk(struct scanning *g, uint8_t chunk)
         !has_all_places || c->time_min < s->wish.from_ns || c->time_max >= s->wish.to_ns;
     const uint64_t filter =
         g->pattern_fields | (g->query->sources > 0 || g->withdrawals_n > 0 ? SOURCE_BIT : 0) |
-        (c->type == sluice_v1_EventType_TRADE ? SCALE_BITS(Trade) : SCALE_BITS(Quote)) |
+        scale_bits(c->type) |
         (s->wish.needs_places || !has_all_places || g->withdrawals_n > 0 ? STRIPE_WITH_PLACES : 0) |
         (s->fields & EVENT_ENRICHMENT);
     struct scan_row *row = s->spare + s->rows;

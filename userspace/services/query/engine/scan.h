@@ -40,7 +40,7 @@ struct scan_wish {
     uint32_t vector_fields; /* of `fields`, for scan_give(); 0: it gives only events */
 };
 
-enum scan_message { SCAN_EVENT, SCAN_TRADE, SCAN_QUOTE, SCAN_MESSAGES };
+enum scan_message { SCAN_EVENT, SCAN_TRADE, SCAN_QUOTE, SCAN_CUSTOM, SCAN_MESSAGES };
 
 struct scan {
     struct part *part; /* it is one of its users */
@@ -56,6 +56,7 @@ struct scan {
     const struct stripe_vector *vector[STRIPE_CHUNKS_MAX]; /* NULL: it has none of the rows */
     uint8_t column[SCAN_MESSAGES][EVENT_NUMBERS];          /* of the known fields, by number */
     uint8_t *score;                                        /* by place, with EVENT_ENRICHMENT */
+    const struct schema *schema;  /* of the last type that it has read, or NULL */
     const struct scan_row *given; /* the last row that its reader has dealt with */
     /* After scan_shorten(): its rows are restored, and more of them follow if it is cut. */
     bool is_short, is_cut;
@@ -128,5 +129,13 @@ void scan_vectors(const struct scan *s, const struct scan_row *row, uint32_t n,
 /* The wire type of a field of plain rows, or SCAN_NO_KIND if they have no column for it. */
 #define SCAN_NO_KIND 6u
 unsigned scan_kind(enum scan_message message, unsigned field);
+
+/* --- scan_body.c: types with a schema --------------------------------------------------------- */
+
+/* Would body_split() accept the bodies of this layout? */
+bool scan_body_fits(const struct stripe *t, const struct stripe_layout *l, const struct schema *s);
+/* As event_vectors.body, for n plain rows. */
+void scan_body_cells(const struct scan *s, const struct schema_field *f, const struct scan_row *row,
+                     uint32_t n, struct body_cell *ret);
 
 #endif

@@ -10,6 +10,7 @@
 
 #include "base/protobuf/event_details.h"
 #include "query/engine/scan.h"
+#include "schema/schema.h"
 
 struct gathered_field {
     uint64_t *number;
@@ -41,6 +42,7 @@ unsigned scan_kind(enum scan_message message, unsigned field)
                          [sluice_v1_Event_id_tag] = 1 + WIRE_LENGTH },
         [SCAN_TRADE] = { EVENT_DETAILS_OF(Trade, FIELD) SCALES(Trade) },
         [SCAN_QUOTE] = { EVENT_DETAILS_OF(Quote, FIELD) SCALES(Quote) },
+        [SCAN_CUSTOM] = { [sluice_v1_Custom_schema_tag] = 1 + WIRE_LENGTH },
     };
     const bool amends = message == SCAN_TRADE && (field == sluice_v1_Trade_cancels_tag ||
                                                   field == sluice_v1_Trade_corrects_tag);
@@ -150,13 +152,15 @@ int scan_gather(struct scan *s)
     if (e < 0 || s->rows == 0)
         return e;
     g->type = s->wish.query->type[0];
-    const enum scan_message message =
-        g->type == sluice_v1_EventType_TRADE ? SCAN_TRADE : SCAN_QUOTE;
+    const enum scan_message message = g->type == sluice_v1_EventType_TRADE   ? SCAN_TRADE
+                                      : g->type == sluice_v1_EventType_QUOTE ? SCAN_QUOTE
+                                                                             : SCAN_CUSTOM;
 
     for (unsigned i = 1; e == 0 && i < EVENT_NUMBERS; i++) {
         g->top[i].is_wanted = (fields & EVENT_TOP_BIT(i)) != 0 && i >= sluice_v1_Event_source_tag &&
                               i <= sluice_v1_Event_symbol_tag;
-        g->detail[i].is_wanted = (fields & EVENT_DETAIL_BIT(i)) != 0;
+        g->detail[i].is_wanted = (fields & EVENT_DETAIL_BIT(i)) != 0 &&
+                                 (message != SCAN_CUSTOM || i == sluice_v1_Custom_schema_tag);
         g->detail[i].is_text =
             scan_kind(message, i) == WIRE_LENGTH || scan_kind(message, i) == SCAN_NO_KIND;
         if (g->top[i].is_wanted)
@@ -182,6 +186,7 @@ void scan_vectors(const struct scan *s, const struct scan_row *row, uint32_t n,
     assert(!s->is_short && n > 0 && n <= EVENT_VECTOR_ROWS && row + n <= s->row + s->rows);
     ret->rows = n;
     ret->type = g->type;
+    ret->own_name = s->schema != NULL ? schema_name(s->schema) : NULL;
     ret->quote = NULL;
     for (unsigned i = 0; i < EVENT_NUMBERS; i++) {
         ret->top[i] = vector_of(&g->top[i], (size_t)(row - s->row));

@@ -183,6 +183,15 @@ static int restore_vector_row(const struct event_vectors *v, uint32_t row, const
     return e ?: x.bytes;
 }
 
+static void give_body_cells(const struct event_vectors *v, const struct schema_field *f,
+                            uint32_t from, uint32_t n, struct body_cell *ret)
+{
+    const struct scan *s = v->restore_arg;
+
+    assert(from + n <= v->rows);
+    scan_body_cells(s, f, s->vector_row + from, n, ret);
+}
+
 /* The scores come after the scan's task, so this is left to the reader's thread. */
 static int add_enrichment(struct scan *s, const struct scan_row *row, struct event_vectors *to)
 {
@@ -208,7 +217,9 @@ static int add_enrichment(struct scan *s, const struct scan_row *row, struct eve
 
 int scan_give(struct scan *s, const struct scan_row *row, uint32_t n, struct query_reader *to)
 {
-    struct event_vectors vectors = { .restore = restore_vector_row, .restore_arg = s };
+    struct event_vectors vectors = { .restore = restore_vector_row,
+                                     .restore_arg = s,
+                                     .body = give_body_cells };
     struct event_out event;
     int e = 0;
 

@@ -489,7 +489,7 @@ bool run_leaves_out(struct run *r, struct part *part)
 
 bool opened_is_whole(const struct opened *o, const struct query *q)
 {
-    return q->match == NULL && o->since == NULL && o->part->next - 1 <= q->last;
+    return !query_reads_events(q) && o->since == NULL && o->part->next - 1 <= q->last;
 }
 
 static int part_at(struct run *r, const struct part_list *list, uint64_t index, struct part **ret)

@@ -8,10 +8,12 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/columns/stripe_format.h"
 #include "pattern/pattern.h"
 #include "proto/event.pb.h"
 #include "query/engine/bands.h"
 #include "query/engine/filter.h"
+#include "schema/schema.h"
 
 #define KEYS_MAX   3u
 #define SLOT_BITS  13u
@@ -28,7 +30,8 @@ struct verdicts {
     uint32_t generation;
     struct known_verdict slot[1u << SLOT_BITS];
     uint32_t small_generation;
-    uint8_t small[SMALL_KEYS]; /* by the only key, if that is below this limit; 0: not known */
+    uint8_t small[SMALL_KEYS];   /* by the only key, if that is below this limit; 0: not known */
+    const struct schema *schema; /* of the type of `bands`, or NULL */
     struct bands bands;
     uint64_t band[STRIPE_CHUNK_ROWS];
     struct event_view view;
@@ -36,7 +39,7 @@ struct verdicts {
 
 /* The values that differ among the rows of a chunk. */
 struct keys {
-    const uint64_t *value[STRIPE_COLUMNS_MAX + 2];
+    const uint64_t *value[STRIPE_COLUMNS_MAX + 3];
     unsigned n;
     bool are_small;
     bool has_texts; /* whose values mean something else in the next chunk */
@@ -67,42 +70,71 @@ static void add_column(struct buffer *context, struct keys *keys, const struct s
     buffer_put(context, name, sizeof name);
     if (v->mask != 0) {
         keys->value[keys->n++] = v->value;
-        keys->are_small &= c->kind != WIRE_LENGTH && v->highest < SMALL_KEYS;
-        keys->has_texts |= c->kind == WIRE_LENGTH;
-    } else if (c->kind == WIRE_LENGTH) {
+        keys->are_small &= !stripe_has_texts(c) && v->highest < SMALL_KEYS;
+        keys->has_texts |= stripe_has_texts(c);
+    } else if (stripe_has_texts(c)) {
         buffer_put(context, stripe_text(v, 0).at, (uint32_t)v->value[0]);
     }
 }
 
-/* A pattern cannot tell an absent field from one that is 0 or empty, so layouts do not matter. */
+/* A pattern cannot tell an absent field from one that is 0 or empty, unless a schema makes that
+ * difference. Only then do layouts matter, and their numbers hold only within a stripe. */
 static void add_columns(struct buffer *context, struct keys *keys, const struct scan *s,
-                        unsigned chunk, uint32_t fields)
+                        unsigned chunk, uint32_t fields, const struct bands *without)
 {
+    const struct pattern *p = ((const struct matcher *)s->wish.query->match_arg)->pattern;
+    const struct schema *schema = s->verdicts->schema;
+    const bool reads_all = schema != NULL && (fields & EVENT_BODY_FIELDS) == EVENT_BODY_FIELDS;
+    bool needs_layout = reads_all;
+
     keys->n = 0;
     keys->are_small = true;
     keys->has_texts = false;
     context->bytes = 0;
     buffer_put(context, &s->stripe->chunk[chunk].type, 1);
     buffer_put(context, &fields, sizeof fields);
-    for (unsigned c = STRIPE_FIELDS; c < s->stripe->columns; c++)
-        if ((s->stripe->column[c].bit & fields) != 0)
-            add_column(context, keys, &s->stripe->column[c], &s->vector[chunk][c]);
+    buffer_put(context, &(bool){ without != NULL }, sizeof(bool));
+    for (unsigned i = STRIPE_FIELDS; i < s->stripe->columns; i++) {
+        const struct stripe_column *c = &s->stripe->column[i];
+
+        if ((c->bit & fields) == 0)
+            continue;
+        if (c->detail == STRIPE_IN_BODY && !reads_all) {
+            const struct schema_field *f =
+                schema != NULL ? schema_numbered(schema->field, c->field) : NULL;
+
+            if (f == NULL || !pattern_reads_field(p, f))
+                continue;
+            needs_layout |= f->label != SCHEMA_PLAIN;
+        }
+        if (without == NULL || !bands_stand_for(without, c))
+            add_column(context, keys, c, &s->vector[chunk][i]);
+    }
+    if (needs_layout)
+        add_column(context, keys, &s->stripe->column[STRIPE_LAYOUT],
+                   &s->vector[chunk][STRIPE_LAYOUT]);
+    keys->has_texts |= needs_layout;
     if ((fields & EVENT_TOP_BIT(sluice_v1_Event_timestamp_ns_tag)) != 0)
         add_column(context, keys, &s->stripe->column[STRIPE_TIME], &s->vector[chunk][STRIPE_TIME]);
 }
 
 /* Bands take the place of the numbers, unless those are as quick. */
 static int find_keys(struct verdicts *v, const struct scan *s, unsigned chunk, uint32_t fields,
-                     struct keys *ret)
+                     const struct schema *schema, struct keys *ret)
 {
     const struct matcher *m = s->wish.query->match_arg;
     struct buffer context = v->next_context;
 
-    add_columns(&context, ret, s, chunk, fields);
-    if (v->bands.type != s->stripe->chunk[chunk].type)
-        bands_init(&v->bands, m->pattern, fields, s->stripe->chunk[chunk].type);
-    if ((ret->n > 1 || !ret->are_small) && v->bands.fields != 0) {
-        add_columns(&context, ret, s, chunk, fields & ~v->bands.fields);
+    const uint8_t type = s->stripe->chunk[chunk].type;
+
+    if (v->bands.type != type || v->schema != schema) {
+        bands_init(&v->bands, m->pattern, fields, type, schema);
+        v->schema = schema;
+        v->generation++;
+    }
+    add_columns(&context, ret, s, chunk, fields, NULL);
+    if ((ret->n > 1 || !ret->are_small) && v->bands.n > 0) {
+        add_columns(&context, ret, s, chunk, fields, &v->bands);
         bands_find(&v->bands, s, chunk, v->band);
         ret->value[ret->n++] = v->band;
         ret->are_small &= v->bands.keys <= SMALL_KEYS;
@@ -126,7 +158,8 @@ struct judging {
     uint16_t symbol;
 };
 
-/* Returns the row's flag, or an error. */
+/* Returns the row's flag, or an error. A row that does not fit its schema gets no flag, so the
+ * query's matcher sees it, and reports it. */
 static int ask(const struct judging *j, uint32_t row)
 {
     const struct scan *s = j->scan;
@@ -137,7 +170,7 @@ static int ask(const struct judging *j, uint32_t row)
     if (e >= 0)
         e = event_view_init(view, s->event.data, (size_t)e, NULL, 0, NULL);
     e = e ?: pattern_match_event(m->pattern, view);
-    return e < 0 ? e : e == 1 ? ROW_MATCHES : ROW_MATCHES_NOT;
+    return e < 0 ? e : view->has_misfit ? 0 : e == 1 ? ROW_MATCHES : ROW_MATCHES_NOT;
 }
 
 static int judge_small(const struct judging *j, uint32_t first, uint32_t end,
@@ -199,12 +232,14 @@ int verdicts_judge(struct scan *s, uint8_t chunk, uint32_t fields, const uint8_t
                    uint8_t *flags)
 {
     const struct stripe_chunk *c = &s->stripe->chunk[chunk];
+    const struct schema *schema = s->schema;
     struct judging j = { s, fields, .chunk = chunk };
     const bool reads_symbol = (j.fields & EVENT_TOP_BIT(sluice_v1_Event_symbol_tag)) != 0;
     int e;
 
     assert(j.fields != 0);
-    if (c->type != sluice_v1_EventType_TRADE && c->type != sluice_v1_EventType_QUOTE)
+    if (c->type != sluice_v1_EventType_TRADE && c->type != sluice_v1_EventType_QUOTE &&
+        schema == NULL)
         return 0;
     if (s->verdicts != NULL && s->verdicts->generation > UINT32_MAX - 2 * STRIPE_CHUNK_ROWS) {
         verdicts_close(s->verdicts);
@@ -212,7 +247,7 @@ int verdicts_judge(struct scan *s, uint8_t chunk, uint32_t fields, const uint8_t
     }
     if (s->verdicts == NULL && (s->verdicts = calloc(1, sizeof *s->verdicts)) == NULL)
         return -ENOMEM;
-    e = find_keys(s->verdicts, s, chunk, j.fields, &j.keys);
+    e = find_keys(s->verdicts, s, chunk, j.fields, schema, &j.keys);
     if (!reads_symbol && is_watched == NULL)
         return e ?: judge(&j, 0, c->rows, flags);
     for (const struct stripe_run *run = c->run; e == 0 && run < c->run + c->runs; run++) {

@@ -9,7 +9,13 @@
 #include <sys/param.h>
 
 #include "config/quantity.h"
+#include "event/rows.h"
 #include "proto/event.pb.h"
+
+static bool has_own_type(const sluice_v1_QueryRequest *r)
+{
+    return r->types_count == 1 && r->types[0] > sluice_v1_EventType_OTHER;
+}
 
 static bool has_other_types(const sluice_v1_QueryRequest *r, uint32_t one, uint32_t another)
 {
@@ -34,7 +40,7 @@ const char *market_check(const sluice_v1_QueryRequest *r)
 
     if (r->quote_age_ms_max > 0 && r->market != sluice_v1_QueryRequest_Market_WITH_QUOTE)
         return "quote-age-max is for with-quote";
-    if (r->as_sent && (r->what >= sluice_v1_QueryRequest_What_BARS ||
+    if (r->as_sent && ((r->what != sluice_v1_QueryRequest_What_EVENTS && !rows_are_counts(r)) ||
                        r->market == sluice_v1_QueryRequest_Market_LATEST))
         return "as-sent is for events and counts; bars and latest always apply cancels and "
                "corrections";
@@ -44,8 +50,9 @@ const char *market_check(const sluice_v1_QueryRequest *r)
         return "latest and with-quote are for events, not for counts and bars";
     switch (r->market) {
     case sluice_v1_QueryRequest_Market_LATEST:
-        if (has_other_types(r, sluice_v1_EventType_TRADE, sluice_v1_EventType_QUOTE))
-            return "latest gives trades and quotes, and no other types";
+        if (has_other_types(r, sluice_v1_EventType_TRADE, sluice_v1_EventType_QUOTE) &&
+            !has_own_type(r))
+            return "latest gives trades and quotes, or one of your own types";
         return has_order ? "latest is sorted by symbol, so it takes neither order nor after" : NULL;
     case sluice_v1_QueryRequest_Market_WITH_QUOTE:
         if (has_other_types(r, sluice_v1_EventType_TRADE, sluice_v1_EventType_TRADE))
@@ -108,7 +115,7 @@ static int prepare(struct market *m)
     m->is_last = true;
     switch (m->request->market) {
     case sluice_v1_QueryRequest_Market_LATEST:
-        return latest_prepare(m);
+        return has_own_type(m->request) ? latest_own_prepare(m) : latest_prepare(m);
     case sluice_v1_QueryRequest_Market_WITH_QUOTE:
         return with_quote_prepare(m);
     default:

@@ -40,6 +40,7 @@ struct market {
 
 /* Each of these fills m->events. */
 int latest_prepare(struct market *m);
+int latest_own_prepare(struct market *m);
 int with_quote_prepare(struct market *m);
 int book_prepare(struct market *m);
 

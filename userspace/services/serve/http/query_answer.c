@@ -197,6 +197,7 @@ static void make_slice(struct query_stream *q)
     if (e == 0)
         live_query_slice(&q->query, &ask->log, ask->parts, &q->task.stop, &sink);
     pass_hole(q);
+    q->query.end.misfits |= export_misfits(q->export);
     if (!q->begun)
         q->query.end.gaps = live_query_gaps(&q->query);
     if (e == 0 && q->query.result == 0 && !q->query.more) {
@@ -266,6 +267,7 @@ static void refuse(struct query_stream *q, struct http_connection *c)
     case -EINVAL:
     case -ENOTUNIQ:
     case -E2BIG:
+    case -EDOM:
     case -EMLINK:
     case -EOVERFLOW:
     case -ERANGE:
@@ -305,7 +307,7 @@ static const char *list_warnings(const struct query_stream *stream, const char *
                                  char ret[WARNINGS_BYTES])
 {
     const struct live_query *q = &stream->query;
-    const char *codes[6 + BAR_WARNINGS] = { "" };
+    const char *codes[7 + BAR_WARNINGS] = { "" };
     size_t n = 0, used = 0;
 
     if (q->end.warning[0] != '\0')
@@ -316,6 +318,8 @@ static const char *list_warnings(const struct query_stream *stream, const char *
         codes[n++] = "doubtful-book";
     if (q->end.withdrawal != 0)
         codes[n++] = "withdrawn";
+    if (q->end.misfits != 0)
+        codes[n++] = "misfits";
     if (q->date_doubt != DATE_IS_SURE)
         codes[n++] = q->date_doubt == DATE_IS_AMBIGUOUS ? "ambiguous-date" : "unread-date";
     for (unsigned i = 0; i < BAR_WARNINGS; i++)

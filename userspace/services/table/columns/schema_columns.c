@@ -27,7 +27,7 @@ static size_t fields_in(const struct schema_field *f)
     return n;
 }
 
-static enum column_type type_of(const struct schema_field *f, enum column_use use)
+enum column_type schema_column_type(const struct schema_field *f, enum column_use use)
 {
     static const enum column_type types[SCHEMA_KINDS] = {
         [SCHEMA_DOUBLE] = COLUMN_DOUBLE,   [SCHEMA_FLOAT] = COLUMN_FLOAT,
@@ -78,7 +78,7 @@ static void describe(struct making *m, struct column *c, const struct schema_fie
         c = add_children(m, c, 1);
         *c = (struct column){ .name = "element", .id = schema_column_id(f) + 1, .field = f };
     }
-    c->type = f->label == SCHEMA_MAP ? COLUMN_MAP : type_of(f, m->use);
+    c->type = f->label == SCHEMA_MAP ? COLUMN_MAP : schema_column_type(f, m->use);
     for (unsigned i = 0; i < f->children; i++)
         children += has_ns_column(f->child[i], m->use);
     child = add_children(m, c, children);

@@ -22,4 +22,7 @@ enum column_use { COLUMN_FOR_ARROW, COLUMN_FOR_PARQUET, COLUMN_FOR_TABLE };
  * has the type's name. Returns NULL without memory. */
 struct column *schema_column_make(const struct schema_field *f, enum column_use use);
 
+/* The type of one value of the field. */
+enum column_type schema_column_type(const struct schema_field *f, enum column_use use);
+
 #endif

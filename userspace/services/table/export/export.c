@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/job/budget.h"
+#include "base/protobuf/wire.h"
 #include "base/text_fault.h"
 #include "event/bar_columns.h"
 #include "proto/event.pb.h"
@@ -112,7 +113,7 @@ static struct column_sink sink_of(const struct export *x)
     return (struct column_sink){ write_out, x->out };
 }
 
-static struct column describe(const struct export *x, unsigned at)
+static struct column describe(const struct export *x, unsigned at, const struct schema_field *group)
 {
     static const enum column_type of_bar[] = { [BAR_TIME] = COLUMN_TIME,
                                                [BAR_TEXT] = COLUMN_TEXT,
@@ -124,6 +125,9 @@ static struct column describe(const struct export *x, unsigned at)
 
     if (r->what == sluice_v1_QueryRequest_What_BARS) {
         c.type = of_bar[x->of_bar[at]->kind];
+    } else if (group != NULL) { /* a time and bytes stay the text that names the group */
+        c.type =
+            group->wire == WIRE_LENGTH ? COLUMN_TEXT : schema_column_type(group, COLUMN_FOR_ARROW);
     } else if (rows_are_counts(r)) {
         c.type = at == ROWS_COUNT_EVENTS                            ? COLUMN_LONG
                  : r->what == sluice_v1_QueryRequest_What_BY_MINUTE ? COLUMN_TIME
@@ -158,11 +162,11 @@ static int describe_all(struct export *x, struct column_schema *to)
     int e = 0;
 
     for (unsigned i = 0; e == 0 && i < chosen->n; i++) {
-        if (chosen->field[i] != NULL) {
+        if (chosen->field[i] != NULL && !rows_are_counts(x->request)) {
             e = add_field(x, to, chosen->field[i], chosen->name[i]);
             continue;
         }
-        x->column[i] = describe(x, chosen->at[i]);
+        x->column[i] = describe(x, chosen->at[i], chosen->field[i]);
         x->column[i].name = chosen->name[i];
         to->column[to->columns++] = &x->column[i];
     }
@@ -253,7 +257,7 @@ uint64_t export_rounded(const struct export *x) { return x->rounded; }
 
 uint64_t export_misfits(const struct export *x)
 {
-    return x->events != NULL ? event_batch_misfits(x->events) : x->text.misfits;
+    return x->events != NULL ? event_batch_misfits(x->events) : x->text.has_misfits;
 }
 
 /* Counts and bars have no fields. A book or a latest event is made of several events. */
@@ -419,6 +423,27 @@ int export_vectors(struct export *x, const struct event_vectors *events)
     return e;
 }
 
+/* A group by a field has its value as the text of JSON. */
+static void put_group_value(struct column_vector *v, uint32_t row, const char *text)
+{
+    const float single = strtof(text, NULL);
+    const double real = strtod(text, NULL);
+    int64_t bits = text[0] == '-' ? strtoll(text, NULL, 10) : (int64_t)strtoull(text, NULL, 10);
+
+    if (v->column->type == COLUMN_FLOAT)
+        memcpy(&bits, &single, sizeof single);
+    if (v->column->type == COLUMN_DOUBLE)
+        memcpy(&bits, &real, sizeof real);
+    if (v->column->type == COLUMN_TEXT)
+        column_put_text(v, row, text, strlen(text));
+    else if (v->column->type == COLUMN_BOOL)
+        column_put_bool(v, row, text[0] == 't');
+    else if (column_width(v->column->type) == 4)
+        column_put_int(v, row, (int32_t)bits);
+    else
+        column_put_long(v, row, bits);
+}
+
 int export_count(struct export *x, const sluice_v1_QueryCount *count,
                  const char *(*type_name)(unsigned type))
 {
@@ -429,7 +454,10 @@ int export_count(struct export *x, const sluice_v1_QueryCount *count,
     if (x->options.format == EXPORT_TEXT)
         return rows_count(&x->text, x->request->what, count, type_name);
     for (struct column_vector *v = b->vector; v < b->vector + b->schema.columns; v++) {
-        if (v->column->type == COLUMN_LONG)
+        if (x->chosen->field[v - b->vector] != NULL) {
+            if (!count->has_no_value)
+                put_group_value(v, b->rows, count->name);
+        } else if (v->column->type == COLUMN_LONG)
             column_put_long(v, b->rows, (int64_t)count->events);
         else if (v->column->type == COLUMN_TIME)
             (void)column_put_time(b, v, count->minute * 60 * NS_PER_S);

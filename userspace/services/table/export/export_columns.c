@@ -195,15 +195,14 @@ static int refuse_unknown(const char *name, const char *like, const sluice_v1_Qu
 static int choose(struct rows_columns *chosen, const char *name, sluice_v1_QueryRequest *r,
                   bool is_text, char error[EXPORT_ERROR_BYTES])
 {
-    static const char letters[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.";
     const struct schema_field *f = NULL;
     struct rows_columns all;
     uint32_t distance;
     int e = -ENOENT;
     unsigned i;
 
-    if (name[0] == '\0' || strlen(name) >= ROWS_PATH_BYTES || name[strspn(name, letters)] != '\0')
+    if (name[0] == '\0' || strlen(name) >= ROWS_PATH_BYTES ||
+        name[strspn(name, ROWS_NAME_LETTERS)] != '\0')
         return REFUSE(error, "columns are names with commas between them, like time,symbol,price");
     if (chosen->n == ROWS_COLUMNS_MAX)
         return REFUSE(error, "at most %u columns can be named", ROWS_COLUMNS_MAX);
@@ -231,10 +230,20 @@ static const char *without_blanks(char *name)
     return name + strspn(name, " ");
 }
 
+/* For counts by a field; otherwise `group` is NULL. Returns 0. */
+static int give_group_field(struct rows_columns *chosen, const struct schema_field *group)
+{
+    for (unsigned i = 0; group != NULL && i < chosen->n; i++)
+        if (chosen->at[i] == ROWS_COUNT_GROUP)
+            chosen->field[i] = group;
+    return 0;
+}
+
 int export_columns_find(struct export_columns *ret, const struct export_options *options,
                         sluice_v1_QueryRequest *request, char error[EXPORT_ERROR_BYTES])
 {
     const bool is_text = options->format == EXPORT_TEXT;
+    const struct schema_field *group = NULL;
     char *rest = ret->names;
     int e = 0;
 
@@ -246,9 +255,12 @@ int export_columns_find(struct export_columns *ret, const struct export_options 
         list_trade_with_quote(&ret->chosen);
         return 0;
     }
+    if (request->what == sluice_v1_QueryRequest_What_BY_FIELD &&
+        rows_group_field(request, &group, error) < 0)
+        return -EINVAL;
     if (options->columns == NULL) {
         choose_usual(&ret->chosen, request, options->format);
-        return 0;
+        return give_group_field(&ret->chosen, group);
     }
     if (is_text && (options->text == ROWS_ENVELOPE || options->text == ROWS_ORIGINAL))
         return REFUSE(error, "columns cannot be chosen together with a shape");
@@ -257,5 +269,5 @@ int export_columns_find(struct export_columns *ret, const struct export_options 
     strcpy(ret->names, options->columns);
     while (e == 0 && rest != NULL)
         e = choose(&ret->chosen, without_blanks(strsep(&rest, ",")), request, is_text, error);
-    return e;
+    return e ?: give_group_field(&ret->chosen, group);
 }

@@ -1,0 +1,360 @@
+"""test_schema_queries.py - the fields of a schema in JSON, CSV, patterns, counts, the latest events and rules. Google's
+protobuf library says what the values are."""
+import base64
+import collections
+import csv
+import datetime
+import glob
+import io
+import json
+import math
+import random
+import struct
+import urllib.parse
+import urllib.request
+from collections.abc import Iterator
+from decimal import Decimal
+from typing import Any
+
+import pytest
+from google.protobuf.descriptor import FieldDescriptor as Field
+
+import arrow_reader
+from openapi import check_response
+from random_schema import MESSAGE, TIMESTAMP, Time, is_map, random_message, random_proto, values
+from rule_rig import lines, reaches
+from schema_rig import FIRM, Proto, event, execution
+from sluice_node import (SEED, Node, Stream, ev, expect, expect_equal, field, free_port, number_field, stored, trade,
+                         wait_until)
+from target_servers import Webhook
+
+NUMBER = 70
+Row = dict[str, Any]
+
+
+def store(node: Node, events: list[bytes]) -> None:
+    with Stream(node.port) as s:
+        for at in range(0, len(events), 20):
+            wait_until(lambda: s.batch(events[at:at + 20]).refused == 0, "a batch is stored")
+
+
+def query(node: Node, *words: str) -> list[Row]:
+    """Numbers with a point keep their digits."""
+    text = node.cli("query", "--json", *words).stdout
+    return [json.loads(line, parse_float=Decimal) for line in text.splitlines()]
+
+
+def ids(node: Node, pattern: Any, *words: str) -> list[str]:
+    return [row["id"] for row in query(node, "--where", json.dumps(pattern), "--columns", "id", *words)]
+
+
+# --- random schemas --------------------------------------------------------------------------------------------------
+
+
+def shortest(x: float, is_float: bool) -> Any:
+    if not math.isfinite(x):
+        return "NaN" if math.isnan(x) else "Infinity" if x > 0 else "-Infinity"
+    texts = ("%.*g" % (digits, x) for digits in range(6 if is_float else 15, 18))
+    return Decimal(next(t for t in texts if (struct.unpack("f", struct.pack("f", float(t)))[0] if is_float
+                                             else float(t)) == x))
+
+
+def as_json(value: Any, of: Any, is_entry: bool = False) -> Any:
+    """One of values() as the JSON of Sluice has it. `of` is its field, or its message."""
+    if getattr(of, "label", 0) == Field.LABEL_REPEATED and not is_entry:
+        if is_map(of):
+            return {key if isinstance(key, str) else json.dumps(key): as_json(inner, of.message_type.fields[1])
+                    for key, inner in value.items()}
+        return [as_json(entry, of, True) for entry in value]
+    if isinstance(value, dict):
+        fields = getattr(of, "message_type", of).fields_by_name
+        return {name: as_json(inner, fields[name]) for name, inner in value.items() if inner is not None}
+    if isinstance(value, Time):
+        second = datetime.datetime(1970, 1, 1) + datetime.timedelta(seconds=value // 10**9)
+        return "%s.%09dZ" % (second.isoformat(), value % 10**9)
+    if isinstance(value, float):
+        return shortest(value, of.type == Field.TYPE_FLOAT)
+    return base64.b64encode(value).decode() if isinstance(value, bytes) else value
+
+
+def leaves(message: Any, path: tuple[str, ...] = (), in_list: bool = False) -> Iterator[tuple[tuple[str, ...], bool]]:
+    """The paths of the scalars outside of maps, and whether they are in a list."""
+    for f in message.fields:
+        is_list = in_list or f.label == Field.LABEL_REPEATED
+        if f.message_type is None or f.message_type.full_name == TIMESTAMP:
+            yield (*path, f.name), is_list
+        elif not is_map(f):
+            yield from leaves(f.message_type, (*path, f.name), is_list)
+
+
+def found_at(value: Any, path: tuple[str, ...]) -> list[Any]:
+    if isinstance(value, list):
+        return [inner for entry in value for inner in found_at(entry, path)]
+    return [value] if not path else found_at(value[path[0]], path[1:]) if path[0] in value else []
+
+
+def is_number(value: Any) -> bool:
+    return isinstance(value, (int, Decimal)) and not isinstance(value, bool)
+
+
+def cell_of(value: Any) -> Any:
+    return value if isinstance(value, str) or is_number(value) else json.dumps(value)
+
+
+def check_field(node: Node, rng: random.Random, wanted: dict[str, Row], path: tuple[str, ...], in_list: bool) -> None:
+    name, have = ".".join(("thing", *path)), {ident: found_at(row, path) for ident, row in wanted.items()}
+    seen = [value for found in have.values() for value in found if value not in ("NaN", "Infinity", "-Infinity")]
+    sample = rng.choice(seen) if seen else None
+    written = str(sample) if is_number(sample) else json.dumps(sample)
+    questions = [('{"exists": false}', lambda found: not found)]
+    if seen:
+        questions.append((written, lambda found: sample in found))
+    if is_number(sample):
+        questions.append(('{"numeric": [">", %s]}' % written, lambda found: any(is_number(x) and x > sample for x in found)))
+    for condition, holds in questions:
+        rows = query(node, "--type", "thing", "--columns", "id", "--where", '{"%s": [%s]}' % (name, condition))
+        expect_equal([row["id"] for row in rows], [i for i, found in have.items() if holds(found)], name + condition)
+    if in_list:
+        return
+    expect_equal(query(node, "--type", "thing", "--columns", "id," + name),
+                 [{"id": i, **{name: x for x in found}} for i, found in have.items()], name)
+    text = node.cli("query", "--type", "thing", "--format", "csv", "--verbatim", "--columns", "id," + name).stdout.decode()
+    for (_, cell), found in zip(list(csv.reader(io.StringIO(text, newline="")))[1:], have.values(), strict=True):
+        expect_equal(Decimal(cell) if found and is_number(found[0]) else cell, cell_of(found[0]) if found else "", name)
+    if all(len(str(value).encode()) <= 80 for value in seen):
+        groups: collections.Counter[Any] = collections.Counter()
+        for row in query(node, "--group-by", name):
+            groups[row[name]] += row["events"]  # the two zeros are equal here
+        expect_equal(groups, collections.Counter(found[0] if found else None for found in have.values()), name)
+
+
+@pytest.mark.parametrize("round_", range(3))
+def test_random_messages_have_the_values_of_googles_library(round_: int) -> None:
+    """in the open segment, in indexes and in packs; the schema comes after the events"""
+    rng = random.Random(SEED * 10 + round_)
+    firm = Proto(random_proto(rng, [12, 25, 40][round_]))
+    messages = {"e%d" % n: random_message(rng, firm[MESSAGE]) for n in range(6000)}
+    wanted = {ident: as_json(values(m), m.DESCRIPTOR) for ident, m in messages.items()}
+    fields = list(leaves(firm[MESSAGE].DESCRIPTOR))
+    events = [raw for n, (ident, m) in enumerate(messages.items())
+              for raw in [event(NUMBER, m, ident, symbol="S%d" % (n % 7)), trade("t", ident.encode(), n)][:1 + n % 2]]
+    node = Node("random%d" % round_, log__segment_bytes="1MiB", log__pack_padded_after_s=3600)
+
+    def check_all(some: int) -> None:
+        expect_equal({row["id"]: row["thing"] for row in query(node, "--type", "thing")}, wanted, "whole events")
+        for path, in_list in rng.sample(fields, min(some, len(fields))):
+            check_field(node, rng, wanted, path, in_list)
+
+    with node:
+        node.set("type.thing", str(NUMBER))
+        store(node, events)
+        firm.register(node, "thing", MESSAGE)
+        wait_until(lambda: glob.glob(node.data + "/log/*.idx"), "a segment has its index")
+        check_all(12)
+    node.configure({**node.keys, "log.pack_padded_after_s": 0, "log.pack_after_s": 0})
+    with node:
+        wait_until(lambda: len(glob.glob(node.data + "/log/0*.seg")) == 1, "the segments are packed")
+        check_all(4)
+
+
+# --- executions ------------------------------------------------------------------------------------------------------
+
+EVENTS = 9000
+MISFITS = {  # by the number of the event
+    100: (b"{}", "execution is not valid protobuf"),
+    2000: (field(1, b"\xff") + number_field(4, 5), "execution.account is not UTF-8"),
+    2001: (field(4, b"5"), "execution.qty is encoded as another type than int64"),
+    2002: (number_field(4, 5) + number_field(4, 6), "execution.qty is there twice"),
+    2003: (number_field(4, 7) + number_field(11, 2**32), "execution.trader is outside the range of uint32"),
+    2004: (number_field(4, 8) + field(8, field(2, b"x")), "execution.leg.price is encoded as another type than double"),
+}
+WITH_UNKNOWN = 3000
+
+
+class Desk:
+    """A node with executions from before their schema, most of them in stripes."""
+
+    def __init__(self) -> None:
+        self.firm, self.port = Proto(), free_port()
+        self.node = Node("desk", http__listen="127.0.0.1:%d" % self.port, log__segment_bytes="1MiB")
+        self.bodies = [execution(self.firm, n).SerializeToString() for n in range(EVENTS)]
+        for n, (body, _) in MISFITS.items():
+            self.bodies[n] = body
+        self.bodies[WITH_UNKNOWN] += number_field(40, 1)
+
+    @staticmethod
+    def symbol(n: int) -> str:
+        return "QUIET" if n == 5 else "" if n == 6 else "S%d" % (n % 40)
+
+    def get(self, path: str, **options: str) -> Any:
+        target = path + "?" + urllib.parse.urlencode({name.replace("_", "-"): v for name, v in options.items()})
+        with urllib.request.urlopen("http://127.0.0.1:%d%s" % (self.port, target)) as response:
+            content = response.read()
+            check_response("GET", target, 200, response.headers["Content-Type"], content)
+        return json.loads(content)
+
+
+@pytest.fixture(scope="module")
+def desk() -> Iterator[Desk]:
+    d = Desk()
+    with d.node:
+        d.node.set("type.execution", str(NUMBER))
+        store(d.node, [event(NUMBER, body, "e%d" % n, symbol=d.symbol(n)) for n, body in enumerate(d.bodies)])
+        stored(d.node.port, [trade("t", b"t1")])
+        d.firm.register(d.node)
+        wait_until(lambda: glob.glob(d.node.data + "/log/*.idx"), "a segment has its index")
+        yield d
+
+
+def body_of(row: Row) -> bytes:
+    return base64.b64decode(row["bodyBase64"]) if row.get("bodyBase64") else row["body"].encode()
+
+
+def test_a_whole_event_has_its_message_in_place_of_the_body(desk: Desk) -> None:
+    row = desk.get("/events", type="execution", limit="2")["events"][1]
+    expect_equal(row["execution"], {
+        "account": "ACC1", "order_id": "o1", "side": "SELL", "qty": 101, "price": 187.75, "is_final": False,
+        "sent": "2026-09-21T14:13:21.123456789Z", "leg": {"venue": "XNAS", "price": 188.25}, "fills": [1, -1],
+        "tags": {"desk": "d1"}, "trader": 1, "token": "/zE="}, "the message")
+    expect(not {"body", "bodyBase64", "schemaError"} & set(row), "no raw body:", row)
+    expect(b' {"account":"ACC1",' in desk.node.cli("get", row["ingestionId"]).stdout, "the line of an event")
+    expect_equal(query(desk.node, "--dir", desk.node.data, "--where", '{"execution.qty": [101]}')[0]["type"],
+                 "execution", "a directory has the schema")
+
+
+def test_no_byte_of_an_older_body_is_lost(desk: Desk) -> None:
+    table = desk.node.cli("query", "--format", "csv", "--verbatim").stdout.decode()
+    cells = list(csv.DictReader(io.StringIO(table, newline="")))
+    for rows, has_message in ((query(desk.node), lambda row: "execution" in row),
+                              (cells, lambda row: row["execution.qty"] != "")):
+        expect_equal(len(rows), EVENTS + 1, "all events")
+        expect_equal({n: (body_of(row), row["schemaError"]) for n, row in enumerate(rows) if row.get("schemaError")},
+                     MISFITS, "the bodies that do not fit")
+        expect_equal([n for n, row in enumerate(rows) if not has_message(row)], [*MISFITS, EVENTS], "without a message")
+        expect_equal(body_of(rows[WITH_UNKNOWN]), desk.bodies[WITH_UNKNOWN], "a body with an unknown field")
+    expect_equal([cells[1]["execution." + name] for name in ("leg.price", "fills", "tags", "trader")],
+                 ["188.25", "[1,-1]", '{"desk":"d1"}', "1"], "flat columns")
+    expect_equal(ids(desk.node, {"schemaError": [{"exists": True}]}), ["e%d" % n for n in MISFITS], "the pattern")
+
+
+@pytest.mark.parametrize("order", ["oldest", "log"])
+def test_a_field_that_does_not_fit_is_reported(desk: Desk, order: str) -> None:
+    """Scans and single events agree. Only the fields that a query reads have to fit."""
+    def ask(*words: str) -> tuple[list[str], bool]:
+        done = desk.node.cli("query", "--json", "--order", order, *words)
+        return [json.loads(line)["id"] for line in done.stdout.splitlines()], b"do not fit their schema" in done.stderr
+
+    late = ["--after", query(desk.node, "--where", '{"id": ["e2002"]}')[0]["ingestionId"]]
+    expect_equal(ask("--where", '{"execution.qty": [{"numeric": ["<", 101]}]}'),
+                 (["e0", "e2000", "e2003", "e2004"], True), "a filter")
+    expect_equal(ask("--where", '{"execution.qty": [7]}', *late), (["e2003"], False), "other fields do not count")
+    expect_equal(ask("--where", '{"execution.trader": [{"numeric": [">", 8998]}]}', *late), (["e8999"], True), "a range")
+    for column, is_warned in ("execution.qty", False), ("execution.leg.venue", True), ("execution", True):
+        expect_equal(ask("--type", "execution", "--columns", "id," + column, *late)[1], is_warned, column)
+    expect_equal(desk.get("/events", where='{"execution.qty": [0]}', order=order)["warnings"], ["misfits"], "HTTP")
+
+
+def test_patterns_reach_into_messages_lists_and_maps(desk: Desk) -> None:
+    good = [n for n in range(EVENTS) if n not in MISFITS]
+    for pattern, holds in [
+        ({"execution": {"side": ["BUY"], "tags": {"desk": ["d2"]}}}, lambda n: n % 6 == 2),
+        ({"execution.fills": [-77, 78]}, lambda n: n in (77, 78)),
+        ({"execution.leg.price": [{"numeric": [">=", 190.25, "<", 192]}]}, lambda n: n in (3, 4)),
+        ({"execution": {"trader": [{"exists": False}], "is_final": [True]}}, lambda n: n % 12 == 0),
+        ({"execution.sent": [{"prefix": "2026-09-21T14:13:2"}], "type": ["execution"]}, lambda n: n < 10),
+        ({"$or": [{"execution.price": [188]}, {"execution.order_id": ["o8000"]}]}, lambda n: n in (2, 8000)),
+        ({"detail": {"execution": {"account": ["ACC3"]}}}, lambda n: n % 5 == 3),
+    ]:
+        expect_equal(ids(desk.node, pattern), ["e%d" % n for n in good if holds(n)], json.dumps(pattern))
+    expect_equal(ids(desk.node, {"$or": [{"execution.qty": [101]}, {"price": [{"exists": True}]}]}), ["e1", "t1"],
+                 "two types")
+
+
+@pytest.mark.parametrize("words, said", [
+    (["--where", '{"execution.acount": ["A"]}'], 'the nearest one is "account"'),
+    (["--where", '{"account": ["A"], "qty": [1]}'], "has no such field"),
+    (["--where", '{"qty": [1]}'], "write this field as execution.qty"),
+    (["--where", '{"execution.qty": ["1"]}'], "write numbers without quotes"),
+    (["--where", '{"execution.side": ["BYU"]}'], 'the nearest one is "BUY"'),
+    (["--where", '{"execution.side": ["1"]}'], 'the nearest one is "BUY"'),
+    (["--where", '{"execution.leg": ["a"]}'], "as in execution.leg.venue"),
+    (["--where", '{"execution.qty.a": [1]}'], "is a value, and has no fields"),
+    (["--json", "--columns", "qty"], "did you mean 'execution.qty'"),
+    (["--json", "--columns", "execution.tags.desk"], "execution.tags is a map"),
+    (["--json", "--columns", "execution.order_id,execution.orderId"], "named twice"),
+    (["--group-by", "execution.fills"], "has several values"),
+    (["--group-by", "order.qty"], "whose type has a schema"),
+    (["--group-by", "execution.side", "--type", "trade"], "of that field's type"),
+    (["--latest", "--type", "execution", "--type", "trade"], "or one of your own types"),
+])
+def test_a_mistake_is_refused(desk: Desk, words: list[str], said: str) -> None:
+    done = desk.node.cli("query", *words, code=None)
+    expect(done.returncode != 0 and said in done.stderr.decode(), done.stderr)
+
+
+def test_counts_by_a_field(desk: Desk) -> None:
+    answer = desk.get("/events", group_by="execution.side", where='{"execution.is_final": [false]}', symbol="S1")
+    expect_equal(answer["counts"], [{"execution.side": "SELL", "events": EVENTS // 40 - 1}], "with a pattern")
+    rows = query(desk.node, "--group-by", "execution.trader", "--limit", "2")
+    expect_equal(rows, [{"execution.trader": None, "events": 3004}, {"execution.trader": 1, "events": 1}], "numbers")
+    for name in "trader", "price", "is_final", "side", "sent":
+        words = "--group-by", "execution." + name, "--limit", "3"
+        columns = arrow_reader.read(desk.node.cli("query", "--format", "arrow", *words).stdout)[1]
+        expect_equal([dict(zip(columns, row)) for row in zip(*columns.values())], query(desk.node, *words), "Arrow")
+
+
+def test_the_latest_event_of_each_symbol(desk: Desk) -> None:
+    def latest(numbers: Any) -> list[str]:
+        return ["e%d" % n for _, n in sorted({desk.symbol(n): n for n in numbers}.items())]
+
+    expect_equal([row["id"] for row in query(desk.node, "--latest", "--type", "execution")], latest(range(EVENTS)), "all")
+    expect_equal(ids(desk.node, {"execution.qty": [{"numeric": [">", 99, "<", 160]}]}, "--latest", "--type", "execution"),
+                 latest(range(60)), "with a pattern")
+    rows = desk.get("/latest", type="execution", symbols="QUIET,S3,NONE", columns="symbol,execution.qty")["events"]
+    expect_equal(rows, [{"symbol": "QUIET", "execution.qty": 105}, {"symbol": "S3", "execution.qty": 9063}], "HTTP")
+
+
+def test_a_rule_and_a_replay_outlive_a_renaming() -> None:
+    """The template escapes the event's text, and a field that does not fit makes a dead letter, not a null."""
+    firm = Proto()
+    renamed = Proto(FIRM.replace("int64 qty", "int64 quantity").replace("uint32 trader", "int64 trader"))
+    body = ('{"a": "<{{execution.account}}>", "q": {{execution.qty}}, "leg": {{execution.leg}}, '
+            '"desk": {{execution.tags.a.b}}, "t": {{execution.trader}}}')
+    pattern = '{"execution": {"qty": [{"numeric": [">", 100]}]}}'
+    message = firm["firm.Execution"](account='"\n', qty=200, leg={"venue": "X"}, tags={"a.b": "c"})
+    wide = renamed["firm.Execution"](quantity=300, trader=2**40)
+    with Webhook() as hook, Node("rule") as node:
+        node.set("type.execution", str(NUMBER))
+        stored(node.port, [event(NUMBER, field(1, b"\xff") + number_field(4, 101), "bad"), event(NUMBER, message, "a"),
+                           event(NUMBER, execution(firm, 0), "small")])
+        firm.register(node)
+        target = json.dumps({"webhook": hook.url, "body": body})
+        done = node.cli("rule", "set", "r", "--pattern", pattern, "--target", target.replace(".qty", ".qt"), code=None)
+        expect(done.returncode != 0 and b'the nearest one is "qty"' in done.stderr, done.stderr)
+        node.cli("rule", "set", "r", "--pattern", pattern, "--target", target, "--from", "first")
+        wait_until(lambda: hook.requests, "the rule delivers")
+        renamed.register(node)
+        stored(node.port, [event(NUMBER, wide, "b")])
+        reaches(node, "r", delivered=2)
+        node.stop()
+        node.start()
+        stored(node.port, [event(NUMBER, wide, "c")])
+        reaches(node, "r", delivered=3)
+        later = {"a": "<>", "q": 300, "leg": None, "desk": None, "t": 2**40}
+        expect_equal(hook.events(), [{"a": '<"\n>', "q": 200, "leg": {"venue": "X", "price": 0}, "desk": "c", "t": None},
+                                     later, later], "the bodies")
+        expect_equal(len(lines(node, "deadletter", "list")), 1, "dead letters")
+        replayed = node.cli("replay", "--from", "1h ago", "--to", "now", "--where", pattern, "--target", "stdout").stdout
+        expect_equal([json.loads(line)["id"] for line in replayed.splitlines()], ["bad", "a", "b", "c"], "a replay")
+
+
+def test_a_body_that_expands_beyond_an_events_json_is_shown_raw() -> None:
+    name = "n" * 60
+    firm = Proto('syntax = "proto3"; message E { int32 %s = 1; } message M { repeated E e = 1; }' % name)
+    body = field(1, b"") * 8000
+    with Node("wide") as node:
+        raw = ev.Event.FromString(event(firm.register(node, "thing", "M"), body, "e"))
+        stored(node.port, [raw.SerializeToString()])
+        row, = query(node)
+        expect_equal((body_of(row), row["schemaError"]), (body, "thing has too many values"), "the whole event")
+        expect_equal(query(node, "--columns", "thing.e"), [{"thing.e": [{name: 0}] * 8000}], "the field alone")
