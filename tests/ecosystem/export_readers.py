@@ -3,11 +3,30 @@ tests/e2e/rigs/parquet_reader.py. test_export_readers.py runs it with the interp
 """
 import pickle
 import sys
+from typing import Any
 
 import duckdb
 import polars
 import pyarrow
 import pyarrow.parquet
+
+
+def without_times(kind: pyarrow.DataType) -> pyarrow.DataType:
+    """The type with a number in the place of each time."""
+    def field(f: pyarrow.Field) -> pyarrow.Field:
+        return f.with_type(without_times(f.type))
+
+    if pyarrow.types.is_struct(kind):
+        return pyarrow.struct(map(field, kind))
+    if pyarrow.types.is_map(kind):
+        return pyarrow.map_(kind.key_field, field(kind.item_field))
+    if pyarrow.types.is_list(kind) or pyarrow.types.is_large_list(kind):
+        return pyarrow.list_(field(kind.value_field))
+    return pyarrow.int64() if pyarrow.types.is_timestamp(kind) else kind
+
+
+def rows_of(table: pyarrow.Table) -> list[dict[str, Any]]:
+    return table.cast(pyarrow.schema([f.with_type(without_times(f.type)) for f in table.schema])).to_pylist()
 
 
 def by_pyarrow(path):
@@ -16,30 +35,24 @@ def by_pyarrow(path):
     else:
         table = pyarrow.ipc.open_stream(path).read_all()
     table.validate(full=True)
-    return table.cast(pyarrow.schema([f.with_type(pyarrow.int64()) if pyarrow.types.is_timestamp(f.type) else f
-                                      for f in table.schema])).to_pylist()
+    return rows_of(table)
 
 
 def by_polars(path):
     frame = polars.read_parquet(path) if path.endswith(".parquet") else polars.read_ipc_stream(path)
-    return frame.with_columns(polars.selectors.datetime(time_zone="UTC").cast(polars.Int64)).to_dicts()
+    return rows_of(frame.to_arrow())
 
 
 def by_duckdb(path):
-    table = duckdb.connect(config={"autoinstall_known_extensions": False}).read_parquet(path)
-    names = ['epoch_us("%s")' % name if kind == "TIMESTAMP WITH TIME ZONE" else '"%s"' % name
-             for name, kind in zip(table.columns, table.types)]
-    return [dict(zip(table.columns, row)) for row in table.select(", ".join(names)).fetchall()]
+    return rows_of(duckdb.connect(config={"autoinstall_known_extensions": False}).read_parquet(path).to_arrow_table())
 
 
-def with_pairs(row):
-    """Each library has its own form of a map."""
-    pairs = row.get("attributes")
-    if isinstance(pairs, dict):
-        return {**row, "attributes": list(pairs.items())}
-    if pairs and isinstance(pairs[0], dict):
-        return {**row, "attributes": [(p["key"], p["value"]) for p in pairs]}
-    return row
+def with_pairs(value: Any) -> Any:
+    """Polars has a map as a list of structs."""
+    if isinstance(value, dict):
+        inner = {name: with_pairs(field) for name, field in value.items()}
+        return tuple(inner.values()) if list(inner) == ["key", "value"] else inner
+    return [with_pairs(entry) for entry in value] if isinstance(value, list) else value
 
 
 read = {"pyarrow": by_pyarrow, "polars": by_polars, "duckdb": by_duckdb}[sys.argv[1]]

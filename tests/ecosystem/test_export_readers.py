@@ -1,6 +1,7 @@
 """test_export_readers.py - pyarrow, Polars and DuckDB read the model's values from answers as Parquet and Arrow, and
 refuse an answer that was cut.
 """
+import functools
 import os
 import pickle
 import subprocess
@@ -8,6 +9,7 @@ import subprocess
 import pytest
 
 import programs
+import schema_exports
 from export_model import ARROW_NAMES, NAMES, compare, store
 from sluice_node import SEED, WORK, Node, expect, expect_equal
 
@@ -25,15 +27,15 @@ def shared():
         yield
 
 
-def read(reader, form, *options, code=0):
+def read(reader, form, *options, code=0, of=None):
     path = os.path.join(WORK, "answer." + form)
     with open(path, "wb") as f:
-        f.write(node.cli("query", "--order", "log", "--format", form, *options, code=code).stdout)
+        f.write((of or node).cli("query", "--order", "log", "--format", form, *options, code=code).stdout)
     return subprocess.run([programs.python(), SCRIPT, reader, path], capture_output=True, timeout=300, check=False)
 
 
-def rows(*arguments):
-    done = read(*arguments)
+def rows(*arguments, of=None):
+    done = read(*arguments, of=of)
     expect(done.returncode == 0, done.stderr.decode()[-2000:])
     return pickle.loads(done.stdout)
 
@@ -53,3 +55,13 @@ def test_cut(reader, form):
     """an answer that ends early cannot be read"""
     done = read(reader, form, "--decimals", "9", "--scan-max", str(EVENTS // 2), code=1)
     expect(done.returncode == 1 and b"in by_" + reader.encode() in done.stderr, done.stderr.decode()[-2000:])
+
+
+@pytest.mark.parametrize("reader, form", READERS)
+def test_schemas(reader: str, form: str) -> None:
+    """random messages of random schemas have the values that Google's library reads"""
+    with Node("schemas-%s-%s" % (reader, form)) as own:
+        sent = schema_exports.store(own, SEED, 12, EVENTS)
+        answer = functools.partial(rows, reader, form, of=own)
+        schema_exports.check_whole(answer, sent, form == "arrow")
+        schema_exports.check_chosen(answer, sent, form == "arrow", SEED)

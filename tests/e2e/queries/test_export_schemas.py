@@ -1,6 +1,8 @@
 """test_export_schemas.py - Parquet and Arrow have a schema's fields as typed columns, with the values that Google's
 protobuf library reads. tests/ecosystem/test_export_readers.py does the same with other readers.
 """
+import functools
+import glob
 import itertools
 import random
 from collections.abc import Iterator
@@ -13,7 +15,7 @@ import parquet_reader
 from random_schema import comparable, in_columns, random_message
 from schema_exports import check_chosen, check_whole, raw_body, store
 from schema_rig import FIRM, Proto, event, execution
-from sluice_node import FULL, SEED, Node, expect, expect_equal, stored
+from sluice_node import FULL, SEED, Node, expect, expect_equal, stored, wait_until
 
 READERS = {"parquet": parquet_reader, "arrow": arrow_reader}
 HEAD = 'syntax = "proto3"; package firm; import "google/protobuf/timestamp.proto";\n'
@@ -38,6 +40,10 @@ def query(node: Node, form: str, *options: str) -> parquet_reader.Table:
     return READERS[form].read(export(node, form, *options))
 
 
+def rows_of(node: Node, form: str, *options: str) -> list[dict[str, Any]]:
+    return query(node, form, *options).rows()
+
+
 def send(node: Node, number: int, bodies: list[Any], batch: int = 20) -> None:
     events = [event(number, body, "%d-%d" % (number, n)) for n, body in enumerate(bodies)]
     for at in range(0, len(events), batch):
@@ -48,8 +54,18 @@ def send(node: Node, number: int, bodies: list[Any], batch: int = 20) -> None:
 def test_random(node: Node, form: str) -> None:
     """random messages of random schemas have Google's values, as structs and as single fields"""
     sent = store(node, SEED, *((24, 2000) if FULL else (8, 400)))
-    check_whole(lambda *options: query(node, form, *options).rows(), sent, form == "arrow")
-    check_chosen(lambda *options: query(node, form, *options).rows(), sent, form == "arrow", SEED)
+    check_whole(functools.partial(rows_of, node, form), sent, form == "arrow")
+    check_chosen(functools.partial(rows_of, node, form), sent, form == "arrow", SEED)
+
+
+def test_stripes() -> None:
+    """single fields have the same values when they are read from the columns of a segment"""
+    with Node("stripes", log__segment_bytes="1MiB") as striped:
+        sent = store(striped, SEED, 3, 8000)
+        wait_until(lambda: glob.glob(striped.data + "/log/*.idx"), "a segment has its index")
+        for form, name in itertools.product(READERS, ("thing0", "thing1", "thing2")):
+            read = functools.partial(rows_of, striped, form, "--type", name)
+            check_chosen(read, [one for one in sent if one.type == name], form == "arrow", SEED, only_scalars=True)
 
 
 @both_formats
@@ -103,6 +119,10 @@ def test_misfits(node: Node, form: str) -> None:
     expect_equal([raw_body(row) for row in named[:3]], bodies[:3], "a named body")
     expect_equal(query(node, form, "--columns", "execution.account,execution.qty").columns,
                  {"execution.account": ["ACC1", None, "ACC1", ""], "execution.qty": [101, 5, 101, 0]}, "single fields")
+    for source in (), ("--dir", node.data):
+        notes = [READERS[form].notes(export(node, form, *source, "--columns", "execution." + name))
+                 for name in ("account", "qty")]
+        expect_equal(notes, [{"sluice.misfits": "1"}, {}], "the notes")
 
 
 @both_formats

@@ -64,20 +64,23 @@ def check_whole(read: Reader, sent: list[Sent], is_arrow: bool) -> None:
             expect_equal(raw_body(row), None, "the raw body of row %d" % n)
 
 
-def check_chosen(read: Reader, sent: list[Sent], is_arrow: bool, seed: int) -> None:
-    """Any field that is in no list can be a column of its own."""
+def check_chosen(read: Reader, sent: list[Sent], is_arrow: bool, seed: int, only_scalars: bool = False) -> None:
+    """Any field that is in no list can be a column of its own. A query can read scalars without the whole event."""
     def paths(descriptor: Any, above: str) -> list[str]:
         found = []
         for field in descriptor.fields:
-            found.append("%s.%s" % (above, field.name))
-            if field.label != field.LABEL_REPEATED and field.message_type and field.message_type.file.package == "firm":
-                found += paths(field.message_type, found[-1])
+            path, is_list = "%s.%s" % (above, field.name), field.label == field.LABEL_REPEATED
+            is_message = field.message_type is not None and field.message_type.file.package == "firm"
+            found += [] if only_scalars and (is_list or is_message) else [path]
+            found += paths(field.message_type, path) if is_message and not is_list else []
         return found
 
     kinds = {one.type: one.message.DESCRIPTOR for one in sent if one.message is not None}
     every = [path for name, descriptor in kinds.items() for path in paths(descriptor, name)]
     chosen = random.Random(seed).sample(every, min(len(every), 40))
-    for n, (row, one) in enumerate(zip(read("--columns", ",".join([*chosen, "raw"])), sent, strict=True)):
+    rows = read("--columns", ",".join([*chosen, "type", "schema" if only_scalars else "raw"]))
+    for n, (row, one) in enumerate(zip(rows, sent, strict=True)):
+        expect_equal(row["type"], one.type, "the type of row %d" % n)
         whole = {} if one.message is None else {one.type: in_columns(one.message, is_arrow)}
         for path in chosen:
             wanted: Any = whole

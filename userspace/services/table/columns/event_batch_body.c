@@ -50,6 +50,8 @@ static bool ns_of(struct body_time t, int64_t *ret)
     return !__builtin_add_overflow((__int128)t.seconds * NS_PER_S, t.nanos, ret);
 }
 
+static int64_t us_of(struct body_time t) { return t.seconds * 1000000 + t.nanos / 1000; }
+
 static void put_time(struct event_batch *b, struct column_vector *v, uint32_t row,
                      struct body_time t)
 {
@@ -58,7 +60,7 @@ static void put_time(struct event_batch *b, struct column_vector *v, uint32_t ro
     int64_t ns;
 
     if (v->column->type == COLUMN_TIME && !b->rows.schema.nanoseconds) {
-        column_put_long(v, row, t.seconds * 1000000 + t.nanos / 1000);
+        column_put_long(v, row, us_of(t));
         b->is_changed |= has_rest && f->label != SCHEMA_OPTIONAL; /* only that has X_ns */
     } else if (ns_of(t, &ns)) {
         column_put_long(v, row, ns);
@@ -194,7 +196,7 @@ bool event_batch_put_body(struct event_batch *b)
 
 /* --- vectors ---------------------------------------------------------------------------------- */
 
-/* These two write n values behind the last row. They return false if one is unusual. */
+/* These four write n values behind the last row. They return false if one is unusual. */
 static bool put_numbers(struct column_vector *v, const struct body_cell *cell, uint32_t n)
 {
     const struct schema_field f = { .kind = v->column->field->kind };
@@ -219,6 +221,20 @@ static bool put_numbers(struct column_vector *v, const struct body_cell *cell, u
             ((bool *)to)[i] = value != 0;
     }
     return fit;
+}
+
+static bool put_times(struct column_vector *v, const struct body_cell *cell, uint32_t n, bool in_ns)
+{
+    int64_t *to = (int64_t *)v->values + v->length;
+    struct body_time t;
+
+    for (uint32_t i = 0; i < n; i++) {
+        if (!body_time(cell[i], &t) || (in_ns && !ns_of(t, &to[i])))
+            return false;
+        if (!in_ns)
+            to[i] = us_of(t);
+    }
+    return true;
 }
 
 static bool put_texts(struct column_vector *v, const struct body_cell *cell, uint32_t n)
@@ -266,14 +282,15 @@ static bool put_words(struct column_vector *v, const struct body_cell *cell, uin
 
 /* Returns false if it has put nothing, because each cell has to be checked. */
 static bool put_usual(struct column_vector *v, uint32_t row, const struct body_cell *cell,
-                      uint32_t n)
+                      uint32_t n, bool in_ns)
 {
     const struct schema_field *f = v->column->field;
 
-    if (f->depth > 1 || f->kind == SCHEMA_TIMESTAMP || !column_make_room(v, row, n) ||
-        !(f->kind == SCHEMA_ENUM   ? put_words(v, cell, n)
-          : f->wire == WIRE_LENGTH ? put_texts(v, cell, n)
-                                   : put_numbers(v, cell, n)))
+    if (f->depth > 1 || !column_make_room(v, row, n) ||
+        !(f->kind == SCHEMA_ENUM        ? put_words(v, cell, n)
+          : f->kind == SCHEMA_TIMESTAMP ? put_times(v, cell, n, in_ns)
+          : f->wire == WIRE_LENGTH      ? put_texts(v, cell, n)
+                                        : put_numbers(v, cell, n)))
         return false;
     v->length += n;
     for (uint32_t i = 0; f->label == SCHEMA_OPTIONAL && i < n; i++)
@@ -286,20 +303,12 @@ static bool put_usual(struct column_vector *v, uint32_t row, const struct body_c
 static bool put_cell(struct event_batch *b, struct column_vector *v, uint32_t row,
                      struct body_cell of_top)
 {
-    const struct schema_field *f = v->column->field;
     struct body_check check = { 0 };
-    struct body_time t;
+    const struct body_node n = body_field(&check, v->column->field, of_top);
 
     b->far_time = NULL;
-    if (f->depth == 1 && f->kind == SCHEMA_TIMESTAMP && of_top.data != NULL &&
-        body_time(of_top, &t)) {
-        put_time(b, v, row, t);
-    } else {
-        const struct body_node n = body_field(&check, f, of_top);
-
-        if (n.field != NULL)
-            put_field(b, v, row, n.cell);
-    }
+    if (n.field != NULL)
+        put_field(b, v, row, n.cell);
     return check.fault == BODY_FITS && b->far_time == NULL;
 }
 
@@ -313,7 +322,7 @@ void event_batch_put_bodies(struct event_batch *b, const struct event_vectors *e
     for (struct column_vector *v = b->first_field[events->type]; v != NULL; v = next_field(b, v)) {
         assert(schema_is_scalar(v->column->field));
         events->body(events, schema_top(v->column->field), from, n, cell);
-        if (put_usual(v, row, cell, n))
+        if (put_usual(v, row, cell, n, b->rows.schema.nanoseconds))
             continue;
         for (uint32_t i = 0; i < n; i++) {
             if (!put_cell(b, v, row + i, cell[i]) && !is_misfit[i]) {

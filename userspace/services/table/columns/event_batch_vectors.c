@@ -206,22 +206,16 @@ static void take_step(struct adding *a, const struct step *s, struct source in)
             column_set_null(v, a->row + i);
 }
 
-static void put_type(const struct adding *a, const struct step *s, uint8_t type)
+static void put_type(const struct adding *a, const struct step *s,
+                     const struct event_vectors *events)
 {
-    struct event_batch *b = a->batch;
-    struct column_vector *v = b->of[s->column];
+    struct column_vector *v = a->batch->of[s->column];
+    const size_t own_bytes = events->own_name != NULL ? strlen(events->own_name) : 0;
 
-    if (type < WORDS) {
-        for (uint32_t i = 0; i < a->n; i++)
-            (void)event_put_word(v, a->row + i, b->word[s->column], type);
-        return;
-    }
-    b->view.top[s->field] = (struct event_field){ .number = type };
-    b->view.type_name = NULL; /* the schema has the name */
-    const struct value name = event_value(&b->view, b->member[s->column]);
-
-    for (uint32_t i = 0; i < a->n; i++)
-        column_put_text(v, a->row + i, name.text, name.bytes);
+    for (uint32_t i = 0; own_bytes > 0 && i < a->n; i++)
+        column_put_text(v, a->row + i, events->own_name, own_bytes);
+    for (uint32_t i = 0; own_bytes == 0 && i < a->n; i++)
+        (void)event_put_word(v, a->row + i, a->batch->word[s->column], events->type);
 }
 
 /* Vectors have neither the other parts of an event, nor what cancels or corrects a trade. */
@@ -253,7 +247,7 @@ static void take_steps(struct adding *a, enum part part, const struct event_vect
             (is_beside_trade && s->is_in_trade))
             continue;
         if (s->kind == KIND_TYPE) {
-            put_type(a, s, events->type);
+            put_type(a, s, events);
             continue;
         }
         in.number = numbers_of(a, &vector[s->field]);

@@ -355,7 +355,7 @@ void export_note_end(struct export *x, const sluice_v1_QueryEnd *end)
     add_note(x, "sluice.withdrawal", end->withdrawal);
     add_note(x, "sluice.withdrawn", end->withdrawn);
     add_note(x, "sluice.stale", end->is_stale);
-    add_note(x, "sluice.misfits", end->misfits);
+    add_note(x, "sluice.misfits", end->misfits != 0 || export_misfits(x) != 0);
 }
 
 int export_end(struct export *x, bool is_complete)
