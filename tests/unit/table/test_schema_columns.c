@@ -1,7 +1,7 @@
 /*
  * test_schema_columns.c - the columns of a schema's fields: vectors give the same file as single
  * events, damaged bodies do no harm, a file's summary has the right bounds, and a batch gives room
- * back. tests/e2e/queries/test_export_schemas.py compares the values with those of Google's library.
+ * back. tests/e2e/queries/test_export_schemas.py compares the values with Google's.
  */
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
 /*
- * event_batch_vectors.c - fills the columns of a batch from vectors of events, one column at a time.
+ * event_batch_vectors.c - fills a batch from vectors of events, one column at a time.
  *
  * A tight loop writes a column's values behind its last row, as if all of them were usual. If one
  * has to be rounded, mended or left out, the step of event_batch.c is taken for each row instead.

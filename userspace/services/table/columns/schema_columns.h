@@ -1,11 +1,11 @@
 /*
  * schema_columns.h - describes the column of a schema's field, with all columns within it.
  *
- * A message is a struct, a repeated field a list, and an enum text. Every column is optional, except
- * for the key of a map. Its id is schema_column_id(), and the element of a list has the next one.
+ * A message is a struct, a repeated field a list, and an enum text. Every column but the key of a
+ * map is optional. Its id is schema_column_id(), and the element of a list has the next one.
  *
- * Parquet's times have microseconds. So in a struct, a singular time X is followed by the long X_ns,
- * which has the next id.
+ * Parquet's times have microseconds. So in a struct, a singular time X is followed by the long
+ * X_ns, which has the next id.
  *
  * Thread:  any.
  * Memory:  one allocation, which free() takes. It borrows the schema.

@@ -155,7 +155,7 @@ static int add_field(struct export *x, struct column_schema *to, const struct sc
     return 0;
 }
 
-/* The usual columns are followed by the messages of the answer's types, and their `schema_error`. */
+/* The usual columns are followed by the messages of the answer's types, and `schema_error`. */
 static int describe_all(struct export *x, struct column_schema *to)
 {
     const struct rows_columns *chosen = x->chosen;

@@ -3,8 +3,8 @@
  * 1. A page has whole rows: repetition levels, definition levels, and the values that are not null.
  *
  * A leaf has a pair of levels for each value, and for each null or empty list on the way to it. The
- * definition level counts the optional columns on that way that are not null, and the lists and maps
- * that have an entry. The repetition level is the depth of the list that gets a further entry,
+ * definition level counts the optional columns on that way that are not null, and the lists and
+ * maps that have an entry. The repetition level is the depth of the list that gets a further entry,
  * or 0 at the beginning of a row.
  */
 #include "table/parquet/parquet_chunk.h"
@@ -250,7 +250,7 @@ static struct levels levels_of(const struct parquet_path *path, unsigned n)
     return l;
 }
 
-/* The pairs with this definition level are the rows of v from `row` on. Raises those with a value. */
+/* The pairs with this definition level are v's rows from `row` on. Raises those with a value. */
 static void define_values(uint16_t *definition, size_t n, unsigned level,
                           const struct column_vector *v, uint32_t row)
 {

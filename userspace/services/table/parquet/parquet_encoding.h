@@ -11,7 +11,7 @@
 #include "table/columns/column_batch.h"
 
 #define PARQUET_DICTIONARY_MAX (16u << 10)
-#define PARQUET_WHOLE_BYTES    9u /* of COLUMN_WHOLE: Iceberg demands the fewest for its precision */
+#define PARQUET_WHOLE_BYTES    9u /* of COLUMN_WHOLE: Iceberg demands the fewest possible */
 
 /* A value as it is in a vector. */
 struct parquet_value {
