@@ -65,15 +65,20 @@ def entries(table: dict[str, Any], get: Callable[[str], bytes] = from_directory)
             for e in Avro(get(manifest["manifest_path"].decode())).records() if e["status"] != 2]
 
 
+def schema(table: dict[str, Any]) -> dict[str, Any]:
+    return next(s for s in table["schemas"] if s["schema-id"] == table["current-schema-id"])
+
+
 def expect_null_counts(location: str) -> None:
-    """Waits until each file has a null count for every column, and compares the counts with its rows."""
-    columns = {c["id"]: c["name"] for c in metadata(location)["schemas"][0]["fields"]}
-    wait_until(lambda: all(len(f["null_value_counts"]) >= len(columns) for f in entries(metadata(location))),
+    """Waits until each file has a null count for every column but the structs, and compares the counts with its rows."""
+    columns = {c["id"]: c["name"] for c in schema(metadata(location))["fields"]
+               if isinstance(c["type"], str) or c["type"]["type"] != "struct"}
+    wait_until(lambda: all({c["key"] for c in f["null_value_counts"]} >= columns.keys() for f in entries(metadata(location))),
                "all columns have null counts")
     for f in entries(metadata(location)):
         rows = parquet_reader.read(from_directory(f["file_path"].decode())).rows()
         expect_equal({columns[c["key"]]: c["value"] for c in f["null_value_counts"]},
-                     {name: sum(r[name] is None for r in rows) for name in columns.values()}, "the null counts")
+                     {name: sum(r.get(name) is None for r in rows) for name in columns.values()}, "the null counts")
 
 
 def files(location, get=from_directory):

@@ -49,9 +49,10 @@ static void add(struct sorter *s, uint8_t type, unsigned events)
 
 static struct sorter_file make(struct sorter *s, unsigned decimals, unsigned rows, const char *text)
 {
+    const struct file_style style = { { decimals, true }, name_of, schemas_now() };
     struct sorter_file f;
 
-    assert_int_equal(sorter_make_file(s, (struct table_shape){ decimals, true }, name_of, &f), 0);
+    assert_int_equal(sorter_make_file(s, &style, &f), 0);
     assert_int_equal(f.facts.rows, rows);
     assert_non_null(memmem(f.data, f.described.bytes, text, strlen(text)));
     free(f.data);

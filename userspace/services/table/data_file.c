@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/text_fault.h"
 
-enum { FORMAT_PLAIN = 1, FORMAT_SPLIT };
+enum { FORMAT_PLAIN = 1, FORMAT_SPLIT, FORMAT_UNREAD };
 
 enum {
     AT_FORMAT,
@@ -65,7 +65,9 @@ static unsigned fields_of(bool is_split) { return is_split ? FIELDS : AT_DIGEST;
 void data_file_note(const struct data_file *f, uint32_t checksum, char ret[ICEBERG_NOTE_BYTES])
 {
     uint64_t field[FIELDS] = {
-        f->is_split ? FORMAT_SPLIT : FORMAT_PLAIN,
+        f->is_split     ? FORMAT_SPLIT
+        : f->has_unread ? FORMAT_UNREAD
+                        : FORMAT_PLAIN,
         f->type,
         checksum,
         (f->memory_bytes + 1023) / 1024,
@@ -107,6 +109,7 @@ static bool read_note(struct data_file *ret, const struct iceberg_file *stored)
         .type = (uint8_t)field[AT_TYPE],
         .level = stored->level,
         .is_split = is_split,
+        .has_unread = field[AT_FORMAT] == FORMAT_UNREAD,
         .first = field[AT_FIRST],
         .last = field[AT_FIRST] + field[AT_RECORDS],
         .first_ns = field[AT_TIME] * NS_PER_S,
@@ -123,7 +126,8 @@ static bool read_note(struct data_file *ret, const struct iceberg_file *stored)
     ret->piece[piece].checksum = (uint32_t)field[AT_CHECKSUM];
     if (is_split)
         return *note == '\0' && field[AT_TYPE] == sluice_v1_EventType_TRADE;
-    return *note == '\0' && field[AT_FORMAT] == FORMAT_PLAIN && field[AT_TYPE] < SETTINGS_TYPES;
+    return *note == '\0' && (field[AT_FORMAT] == FORMAT_PLAIN || ret->has_unread) &&
+           field[AT_TYPE] < SETTINGS_TYPES;
 }
 
 /* `more` has one piece. Returns false if that is no further piece of f. */
@@ -185,6 +189,15 @@ int data_files_list(struct data_files *files, const struct iceberg_file *stored,
             files->at[files->n++] = files->at[i];
     }
     return 0;
+}
+
+size_t data_files_stale(const struct data_files *files)
+{
+    size_t stale = 0;
+
+    for (size_t i = 0; i < files->n; i++)
+        stale += files->at[i].is_stale;
+    return stale;
 }
 
 void data_files_check_names(struct data_files *files, type_name_fn names)

@@ -21,6 +21,8 @@
  *
  * `corrected` is the same in all pieces: so many trades are in DATA_MAIN and in DATA_AMENDED.
  *
+ * Format 3 has the fields of format 1, and marks a file with `has_unread`.
+ *
  * Thread:  any; nothing is shared.
  */
 #ifndef SLUICE_TABLE_DATA_FILE_H
@@ -52,6 +54,8 @@ struct data_file {
     uint8_t type, level;
     bool is_misnamed; /* its type has another name now */
     bool is_split;
+    bool has_unread;            /* a body did not fit its schema, or had something unknown */
+    bool is_stale;              /* see revisions.h */
     uint64_t first, last;       /* records */
     uint64_t first_ns, last_ns; /* when the log took them, rounded outwards to seconds */
     uint64_t rows;              /* of all pieces, less `corrected`: one for each event */
@@ -108,6 +112,7 @@ int data_files_read(struct data_files *files, const struct iceberg *table, struc
 /* The same for Parquet files that wait for their commit. */
 int data_files_list(struct data_files *files, const struct iceberg_file *stored, size_t n,
                     struct bucket_call *c);
+size_t data_files_stale(const struct data_files *files);
 void data_files_check_names(struct data_files *files, type_name_fn names);
 
 /* Appends a copy, which borrows nothing. Returns 0 or -ENOMEM. */

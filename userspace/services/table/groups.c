@@ -9,6 +9,7 @@
 #include "base/job/job.h"
 #include "base/job/pool.h"
 #include "table/columns/event_batch.h"
+#include "table/columns/schema_columns.h"
 
 #define GROUPS_MAX    4u
 #define PLANNED_ROWS  (64u << 10)               /* one page of each column */
@@ -25,6 +26,7 @@ struct group {
     struct row_place at;       /* its first row, and when it is made, the one after its last */
     uint32_t rows;             /* as planned */
     const struct series *file; /* the batch has had only rows of this one's file */
+    struct file_columns columns;
     struct event_batch *batch;
     struct parquet_group *encoded;
     int failed;
@@ -38,6 +40,7 @@ struct groups {
     const struct sorted_row *order;
     const struct series *end;
     struct table_shape shape;
+    const struct schemas *schemas;
     struct type_names names;
     struct row_place written, given;
     struct pool_queue queue;
@@ -54,6 +57,17 @@ static const char *type_name(unsigned type)
     return name[0] != '\0' ? name : NULL;
 }
 
+int file_columns_init(struct file_columns *c, struct table_shape shape, const struct schema *schema)
+{
+    event_columns_of_table(&c->all, shape);
+    c->of_schema = schema != NULL ? schema_column_make(schema->field, COLUMN_FOR_TABLE) : NULL;
+    if (c->of_schema == NULL)
+        return schema != NULL ? -ENOMEM : 0;
+    c->all.column[c->all.columns++] = event_column(EVENT_COLUMN_SCHEMA_ERROR);
+    c->all.column[c->all.columns++] = c->of_schema;
+    return 0;
+}
+
 static void advance(struct row_place *at, uint32_t rows)
 {
     if ((at->row += rows) == at->series->rows)
@@ -63,6 +77,7 @@ static void advance(struct row_place *at, uint32_t rows)
 static int add_rows(const struct groups *all, struct group *g)
 {
     struct column_batch *b = event_batch_rows(g->batch);
+    bool measures;
     int e;
 
     column_batch_clear(b);
@@ -76,24 +91,31 @@ static int add_rows(const struct groups *all, struct group *g)
         e = event_batch_add_written(g->batch, r->bytes, r->event_bytes, r->enrichment_bytes,
                                     type_name);
         advance(&g->at, 1);
+        measures = b->rows % MEASURE_ROWS == 0 ||
+                   (g->columns.of_schema != NULL && event_batch_has_grown(g->batch));
     } while (e >= 0 && b->rows < g->rows &&
-             (b->rows % MEASURE_ROWS != 0 || column_batch_bytes(b) < PARQUET_GROUP_BYTES));
+             (!measures || column_batch_bytes(b) < PARQUET_GROUP_BYTES));
     return e < 0 ? e : parquet_encode(&g->encoded, b);
+}
+
+static void close_batch(struct group *g)
+{
+    event_batch_close(g->batch);
+    g->batch = NULL;
+    free(g->columns.of_schema);
 }
 
 static void make_group(void *arg, unsigned slot)
 {
     struct groups *all = arg;
     struct group *g = &all->slot[slot];
-    struct column_schema schema;
 
     names_of_task = &all->names;
     if (g->batch == NULL || g->failed < 0 || !series_share_file(g->file, g->at.series)) {
-        event_batch_close(g->batch);
-        g->batch = NULL;
+        close_batch(g);
         g->file = g->at.series;
-        event_columns_of_table(&schema, all->shape);
-        g->failed = event_batch_open(&g->batch, &schema, true);
+        g->failed = file_columns_init(&g->columns, all->shape, all->schemas->of[g->file->type])
+                        ?: event_batch_open(&g->batch, &g->columns.all, true);
         if (g->failed == 0 && g->file->piece != DATA_MAIN)
             event_batch_rename_trades(g->batch, data_piece_name(g->file->piece));
     }
@@ -132,15 +154,16 @@ void groups_close(struct groups *all)
         return;
     pool_cancel(&all->queue);
     for (unsigned i = 0; i < GROUPS_MAX; i++) {
-        event_batch_close(all->slot[i].batch);
+        close_batch(&all->slot[i]);
         parquet_group_close(all->slot[i].encoded);
     }
     free(all);
 }
 
 /* Keeps the groups that are under way if they are the ones that would be made now. */
-static struct groups *groups_of(struct sorter *s, struct table_shape shape, type_name_fn name_of)
+static struct groups *groups_of(struct sorter *s, const struct file_style *style)
 {
+    const type_name_fn name_of = style->names;
     const struct row_place first = { &s->series[s->next], 0 };
     struct groups *all = s->groups;
     struct type_names names = { 0 };
@@ -148,23 +171,22 @@ static struct groups *groups_of(struct sorter *s, struct table_shape shape, type
     for (unsigned type = 0; name_of != NULL && type < SETTINGS_TYPES; type++)
         snprintf(names.name[type], sizeof *names.name, "%s", name_of(type) ?: "");
     if (all != NULL && all->written.series == first.series &&
-        all->shape.decimals == shape.decimals &&
-        all->shape.has_log_position == shape.has_log_position &&
+        table_shape_is_same(all->shape, style->shape) && all->schemas == style->schemas &&
         memcmp(&all->names, &names, sizeof names) == 0)
         return all;
     groups_close(all);
     if ((all = s->groups = malloc(sizeof *all)) == NULL)
         return NULL;
-    *all =
-        (struct groups){ s->order, s->series + s->series_n, shape, names, first, .given = first };
+    *all = (struct groups){ s->order, s->series + s->series_n, style->shape, style->schemas, names,
+                            first,    .given = first };
     pool_queue_init(&all->queue, GROUPS_MAX, make_group, all);
     return all;
 }
 
-int groups_write_file(struct sorter *s, struct table_shape shape, type_name_fn names,
-                      struct parquet *p, unsigned *decimals_needed)
+int groups_write_file(struct sorter *s, const struct file_style *style, struct parquet *p,
+                      struct sorter_file *f)
 {
-    struct groups *all = groups_of(s, shape, names);
+    struct groups *all = groups_of(s, style);
     bool was_short = false;
     int e = all != NULL ? 0 : -ENOMEM;
 
@@ -185,7 +207,8 @@ int groups_write_file(struct sorter *s, struct table_shape shape, type_name_fn n
             pool_cancel(&all->queue);
             all->given = g->at;
         }
-        *decimals_needed = MAX(*decimals_needed, event_batch_decimals_needed(g->batch));
+        f->decimals_needed = MAX(f->decimals_needed, event_batch_decimals_needed(g->batch));
+        f->facts.has_unread |= event_batch_misfits(g->batch) + event_batch_unknowns(g->batch) > 0;
         e = parquet_write_encoded(p, event_batch_rows(g->batch), g->encoded);
     }
     if (e < 0 || all->queue.tasks == 0) {

@@ -45,9 +45,19 @@ static inline bool series_share_file(const struct series *a, const struct series
     return a->day == b->day && a->type == b->type && a->file == b->file && a->piece == b->piece;
 }
 
-/* Writes the groups of the sorter's next file. Raises *decimals_needed if a value is rounded. */
-int groups_write_file(struct sorter *s, struct table_shape shape, type_name_fn names,
-                      struct parquet *p, unsigned *decimals_needed);
+/* The columns of a file. If its type has a schema, they end with schema_error and that struct. */
+struct file_columns {
+    struct column_schema all;
+    struct column *of_schema; /* the caller frees it; may be NULL */
+};
+
+/* schema may be NULL. Returns 0 or -ENOMEM. */
+int file_columns_init(struct file_columns *c, struct table_shape shape,
+                      const struct schema *schema);
+
+/* Writes the groups of the sorter's next file, and notes in f what their values have shown. */
+int groups_write_file(struct sorter *s, const struct file_style *style, struct parquet *p,
+                      struct sorter_file *f);
 void groups_close(struct groups *all); /* safe on NULL */
 
 #endif

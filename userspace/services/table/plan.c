@@ -48,6 +48,19 @@ static bool joins(const struct data_file *f, uint8_t level, uint64_t later_rows)
            (f->rows <= TABLE_SMALL && f->last - f->first <= TABLE_SMALL);
 }
 
+/* Stale neighbours are written as one file, so that a day needs few jobs. */
+static struct choice choose_stale(const struct table_facts *t, const struct data_file *from,
+                                  const struct data_file *end)
+{
+    struct choice c = { from, from + 1, from->memory_bytes, from->level };
+
+    while (c.end < end && c.end->is_stale && c.end->level == c.level &&
+           !holes_meet(t->holes, c.end[-1].last, c.end->first) &&
+           c.memory_bytes + c.end->memory_bytes <= t->memory_bytes)
+        c.memory_bytes += c.end++->memory_bytes;
+    return c;
+}
+
 static struct choice choose(const struct table_facts *t, const struct data_file *from,
                             const struct data_file *end)
 {
@@ -58,6 +71,8 @@ static struct choice choose(const struct table_facts *t, const struct data_file 
     while (from < end && from->first <= t->unreadable)
         from++;
     for (const struct data_file *f = from; f < end; f++) {
+        if (f->is_stale)
+            return choose_stale(t, f, end);
         if (is_outdated(t, f))
             return (struct choice){ f, f + 1, f->memory_bytes, f->level };
     }

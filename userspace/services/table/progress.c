@@ -13,12 +13,12 @@
 #define LOAD_ATTEMPTS   4u    /* a writer may remove files while they are read */
 #define LAG_RECORDS_MAX 4096u /* that are read to find the next event */
 
-enum { POSITION, EPOCH, PRUNED, EXPIRED, ROUNDED, TERMS, NODE, WITHDRAWN, UNSETTLED };
-static const char *const key[PROGRESS_PROPERTIES] = { "sluice.position", "sluice.writer-epoch",
-                                                      "sluice.pruned",   "sluice.expired",
-                                                      "sluice.rounded",  "sluice.terms",
-                                                      "sluice.node",     "sluice.withdrawn",
-                                                      "sluice.unsettled" };
+enum { POSITION, EPOCH, PRUNED, EXPIRED, ROUNDED, TERMS, NODE, WITHDRAWN, UNSETTLED, SCHEMAS };
+static const char *const key[PROGRESS_PROPERTIES] = { "sluice.position",  "sluice.writer-epoch",
+                                                      "sluice.pruned",    "sluice.expired",
+                                                      "sluice.rounded",   "sluice.terms",
+                                                      "sluice.node",      "sluice.withdrawn",
+                                                      "sluice.unsettled", "sluice.schemas" };
 
 static void raise_to(uint64_t *at, uint64_t value) { *at = value > *at ? value : *at; }
 
@@ -95,11 +95,24 @@ static void write_unsettled(const struct progress *p, char *to)
                        p->unsettled.at[i].last);
 }
 
+static void write_revisions(const struct revisions *all, char *to)
+{
+    *to = '\0';
+    for (unsigned type = SETTINGS_CUSTOM_MIN; type < SETTINGS_TYPES; type++) {
+        const struct type_revision *r = &all->of[type];
+
+        if (r->number > 0 || r->all_since > 0)
+            to += snprintf(to, PROGRESS_REVISION_BYTES + 1,
+                           "%u:%" PRIu64 ":%" PRIu64 ":%" PRIu64 ":%" PRIu64 ":%" PRIu64 ",", type,
+                           r->number, r->reading, r->digest, r->all_since, r->unread_since);
+    }
+}
+
 void progress_write(const struct progress *p, struct progress_text *ret)
 {
-    const char *const value[] = { ret->position, ret->epoch,     ret->pruned,
-                                  ret->expired,  ret->rounded,   ret->terms,
-                                  ret->node,     ret->withdrawn, ret->unsettled };
+    const char *const value[] = { ret->position,  ret->epoch,  ret->pruned, ret->expired,
+                                  ret->rounded,   ret->terms,  ret->node,   ret->withdrawn,
+                                  ret->unsettled, ret->schemas };
     char *expired = ret->expired, *rounded = ret->rounded, *terms = ret->terms;
 
     snprintf(ret->position, sizeof ret->position, "%" PRIu64 "-%" PRIu64 "-%" PRIu64, p->at.epoch,
@@ -108,6 +121,7 @@ void progress_write(const struct progress *p, struct progress_text *ret)
     snprintf(ret->node, sizeof ret->node, "%" PRIu64, p->node);
     snprintf(ret->withdrawn, sizeof ret->withdrawn, "%" PRIu64, p->withdrawn);
     write_unsettled(p, ret->unsettled);
+    write_revisions(&p->revisions, ret->schemas);
     snprintf(ret->pruned, sizeof ret->pruned, "%" PRIu64, p->removed.pruned);
     for (unsigned type = 0; type < SETTINGS_TYPES; type++) {
         expired = put_entry(expired, type, p->removed.expired[type].index,
@@ -120,7 +134,8 @@ void progress_write(const struct progress *p, struct progress_text *ret)
                           p->term[i].term, p->term[i].index);
     ret->properties = 0;
     for (unsigned i = 0; i < PROGRESS_PROPERTIES; i++) {
-        if ((i != WITHDRAWN || p->withdrawn != 0) && (i != UNSETTLED || p->unsettled.n > 0))
+        if ((i != WITHDRAWN || p->withdrawn != 0) && (i != UNSETTLED || p->unsettled.n > 0) &&
+            (i != SCHEMAS || ret->schemas[0] != '\0'))
             ret->property[ret->properties++] = (struct iceberg_property){ key[i], value[i] };
     }
 }
@@ -152,6 +167,19 @@ static bool read_unsettled(const char *list, struct progress *p)
     return list != NULL;
 }
 
+static bool read_revisions(const char *list, struct revisions *ret)
+{
+    uint64_t type = 0;
+
+    while (list != NULL && *list != '\0' && (list = take_type(list, &type)) != NULL) {
+        struct type_revision *r = &ret->of[type];
+
+        list = take(take(take(list, &r->number, ':'), &r->reading, ':'), &r->digest, ':');
+        list = take(take(list, &r->all_since, ':'), &r->unread_since, ',');
+    }
+    return list != NULL;
+}
+
 static bool read_summary(const struct iceberg *table, struct progress *p)
 {
     const char *place = take(iceberg_summary(table, key[POSITION]), &p->at.epoch, '-');
@@ -170,6 +198,7 @@ static bool read_summary(const struct iceberg *table, struct progress *p)
         list = take(take(list, &p->term[p->terms].term, ':'), &p->term[p->terms].index, ',');
     return list != NULL && take(take(place, &p->at.index, '-'), &p->record_ns, 0) &&
            read_unsettled(iceberg_summary(table, key[UNSETTLED]) ?: "0,", p) &&
+           read_revisions(iceberg_summary(table, key[SCHEMAS]) ?: "", &p->revisions) &&
            take(iceberg_summary(table, key[NODE]) ?: "0", &p->node, 0) &&
            take(iceberg_summary(table, key[WITHDRAWN]) ?: "0", &p->withdrawn, 0) &&
            take(iceberg_summary(table, key[EPOCH]), &p->writer_epoch, 0) &&
@@ -194,9 +223,11 @@ int progress_load(struct iceberg *table, struct bucket_call *c, struct progress 
         p = *ret;
 #endif
     e = e ?: data_files_read(files, table, c);
-    if (e == 0)
-        *ret = p;
-    return e;
+    if (e < 0)
+        return e;
+    revisions_mark(&p.revisions, files);
+    *ret = p;
+    return 0;
 }
 
 int progress_withdrawals(const struct progress *p, const struct withdrawn *list)

@@ -15,6 +15,8 @@
  *                        PROGRESS_MIXED. The property is absent if that list is empty
  *   sluice.unsettled     INDEX,FIRST:LAST, the ranges of days whose trades may lack cancels and
  *                        corrections, and the position before that began. Absent without such days
+ *   sluice.schemas       TYPE:NUMBER:READING:DIGEST:ALL:UNREAD, for each type that has had a schema
+ *                        its struct type_revision. Absent without such types
  *
  * Thread:  any; nothing is shared.
  */
@@ -22,13 +24,14 @@
 #define SLUICE_TABLE_PROGRESS_H
 
 #include "query/follow/position.h"
-#include "table/data_file.h"
 #include "table/day_ranges.h"
+#include "table/revisions.h"
 
-#define PROGRESS_PROPERTIES  9u
-#define PROGRESS_MIXED       1u /* files were written with different lists of withdrawals */
-#define PROGRESS_TERMS       16u
-#define PROGRESS_ENTRY_BYTES 46u /* of one type or term in a list */
+#define PROGRESS_PROPERTIES     10u
+#define PROGRESS_MIXED          1u /* files were written with different lists of withdrawals */
+#define PROGRESS_TERMS          16u
+#define PROGRESS_ENTRY_BYTES    46u /* of one type or term in a list */
+#define PROGRESS_REVISION_BYTES 109u
 
 /* The rows that the table lacks because of retention. */
 struct removed {
@@ -57,6 +60,7 @@ struct progress {
     } term[PROGRESS_TERMS];
     struct day_ranges unsettled;
     uint64_t settled; /* the record up to which all changes are applied, if there are such days */
+    struct revisions revisions;
 };
 
 struct progress_text {
@@ -66,6 +70,7 @@ struct progress_text {
     char rounded[SETTINGS_TYPES * PROGRESS_ENTRY_BYTES + 1];
     char node[24], withdrawn[24], terms[PROGRESS_TERMS * PROGRESS_ENTRY_BYTES + 1];
     char unsettled[(DAY_RANGES_MAX + 1) * PROGRESS_ENTRY_BYTES + 1];
+    char schemas[(SETTINGS_TYPES - SETTINGS_CUSTOM_MIN) * PROGRESS_REVISION_BYTES + 1];
 };
 
 /* Notes rows up to this one, which x does not see. */
@@ -91,6 +96,8 @@ int progress_load(struct iceberg *table, struct bucket_call *c, struct progress 
 int progress_withdrawals(const struct progress *p, const struct withdrawn *list);
 #define PROGRESS_OTHER_WITHDRAWALS                                                                 \
     "the table has not followed the last `sluice withdraw` yet, or this node has not"
+#define PROGRESS_OTHER_SCHEMAS                                                                     \
+    "the table has not followed the last `sluice schema` yet, or this node has not"
 
 /* Moves the position, forwards or back, in a log that has all of the table's rows up to there. */
 void progress_move(struct progress *p, const struct record_source *log, struct ingestion_id at);

@@ -219,16 +219,18 @@ static int read_record(struct scan *s, struct scan_context *c)
 /* Writes the next file of `from` with the facts of s->whole. */
 static int upload(struct scan *s, struct scan_context *c, struct sorter *from)
 {
-    const struct data_file *facts = &s->whole.facts;
+    const struct file_style style = { iceberg_state(c->table).shape, c->names, c->schemas };
+    struct data_file *facts = &s->whole.facts;
     const struct data_file *chosen =
         data_files_find(&s->selection, facts->day, facts->type, facts->first);
     struct sorter_file file;
     int e = ALLOC_GROW(s->written, s->written_room, s->written_n + 1) ? 0 : -ENOMEM;
 
-    e = e ?: sorter_make_file(from, iceberg_state(c->table).shape, c->names, &file);
+    e = e ?: sorter_make_file(from, &style, &file);
     if (e < 0)
         return FAIL(c, e, "a Parquet file cannot be made: %s", strerror(-e));
     file.described.level = chosen != NULL ? chosen->level : DATA_APPENDED;
+    facts->has_unread = file.facts.has_unread;
     data_file_note(facts, file.checksum, file.described.note);
     e = iceberg_write(c->table, c->call, &file.described, file.data);
     free(file.data);

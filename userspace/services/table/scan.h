@@ -25,10 +25,11 @@ struct scan_context {
     struct bucket_call *call;
     struct expiry expiry;
     type_name_fn names;
-    uint64_t written_bytes;     /* a counter */
-    struct holes holes;         /* a scan adds those that it passes */
-    bool splits;                /* files of trades are split, */
-    struct amend_context amend; /* by the changes up to the scan's last record */
+    const struct schemas *schemas; /* those that the table has, or gets with its next commit */
+    uint64_t written_bytes;        /* a counter */
+    struct holes holes;            /* a scan adds those that it passes */
+    bool splits;                   /* files of trades are split, */
+    struct amend_context amend;    /* by the changes up to the scan's last record */
 };
 
 struct scan {

@@ -279,7 +279,7 @@ static void describe_columns(struct iceberg_file *f, const struct parquet_summar
         const struct parquet_column_summary *c = &summary->column[i];
 
         iceberg_note_nulls(f, (uint64_t)c->id, c->nulls);
-        if (!c->is_child && c->has_bounds && event_column(c->id)->type == COLUMN_DECIMAL) {
+        if (!c->is_child && c->has_bounds && c->column->type == COLUMN_DECIMAL) {
             assert(decimals < ICEBERG_DECIMALS_MAX);
             f->decimal_min[decimals] = decimal_of(c->id, &c->lower);
             f->decimal_max[decimals++] = decimal_of(c->id, &c->upper);
@@ -300,12 +300,11 @@ size_t sorter_files(const struct sorter *s)
     return files;
 }
 
-int sorter_make_file(struct sorter *s, struct table_shape shape, type_name_fn names,
-                     struct sorter_file *ret)
+int sorter_make_file(struct sorter *s, const struct file_style *style, struct sorter_file *ret)
 {
     const char *piece = data_piece_name(s->series[s->next].piece);
     struct sorter_file f;
-    struct column_schema schema;
+    struct file_columns columns;
     struct parquet *p = NULL;
     int e;
 
@@ -313,13 +312,13 @@ int sorter_make_file(struct sorter *s, struct table_shape shape, type_name_fn na
     f.described.rows = f.facts.rows;
     f.described.time_ns_min = f.facts.time_ns_min;
     f.described.time_ns_max = f.facts.time_ns_max;
-    event_columns_of_table(&schema, shape);
-    e = parquet_open(&p, &schema, (struct column_sink){ collect, &f });
-    e = e ?: groups_write_file(s, shape, names, p, &f.decimals_needed) ?: parquet_finish(p);
+    e = file_columns_init(&columns, style->shape, style->schemas->of[f.facts.type]);
+    e = e ?: parquet_open(&p, &columns.all, (struct column_sink){ collect, &f });
+    e = e ?: groups_write_file(s, style, p, &f) ?: parquet_finish(p);
     if (e == 0) {
         assert(parquet_summary(p)->rows == f.facts.rows);
         describe_columns(&f.described, parquet_summary(p));
-        data_type_name(f.described.type, f.facts.type, names);
+        data_type_name(f.described.type, f.facts.type, style->names);
         if (piece != NULL)
             strcpy(f.described.type, piece);
         f.checksum = crc32c(0, f.data, f.described.bytes);
@@ -328,6 +327,7 @@ int sorter_make_file(struct sorter *s, struct table_shape shape, type_name_fn na
         free(f.data);
     }
     parquet_close(p);
+    free(columns.of_schema);
     return e;
 }
 

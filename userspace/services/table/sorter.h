@@ -16,6 +16,13 @@
 #include "base/hash.h"
 #include "table/data_file.h"
 
+/* What a file's bytes depend on, beside its rows. */
+struct file_style {
+    struct table_shape shape;
+    type_name_fn names;
+    const struct schemas *schemas;
+};
+
 /* Zeroed, with bytes_max, it is empty. */
 struct sorter {
     size_t bytes_max;
@@ -62,8 +69,7 @@ size_t sorter_files(const struct sorter *s);
 void sorter_describe(const struct sorter *s, struct sorter_file *ret);
 /* Makes the next file of a sealed sorter. It is the same one until sorter_pass(), which empties the
  * sorter after the last one. */
-int sorter_make_file(struct sorter *s, struct table_shape shape, type_name_fn names,
-                     struct sorter_file *ret);
+int sorter_make_file(struct sorter *s, const struct file_style *style, struct sorter_file *ret);
 void sorter_pass(struct sorter *s, const struct sorter_file *made);
 
 #endif

@@ -83,7 +83,8 @@ void table_put_writer(const struct table *t, sluice_v1_TableStatus *s)
     const char *url = bucket_url(t->bucket);
 
     *s = (sluice_v1_TableStatus){ .writer = t->leader,
-                                  .rebuilds = f->rebuild_index > 0 || f->follows_withdrawals,
+                                  .rebuilds = f->rebuild_index > 0 || f->follows_withdrawals ||
+                                              (f->is_loaded && f->follows_schemas),
                                   .rebuild_index = f->rebuild_index,
                                   .commits = f->commits,
                                   .written_bytes = f->written_bytes,
@@ -228,13 +229,36 @@ static void put_withdrawals(sluice_v1_TableStatus *s, const struct progress *p,
         strcpy(s->problem, PROGRESS_OTHER_WITHDRAWALS);
 }
 
-/* Those who wait for the table must also wait until its cancels and corrections are applied. So the
- * position in the status is the one up to which they are. */
+/* Returns the record up to which all rows have the values of this node's schemas. */
+static uint64_t put_stale(sluice_v1_TableStatus *s, const struct progress *p,
+                          const struct data_files *files)
+{
+    const size_t stale = data_files_stale(files);
+    uint64_t typed = UINT64_MAX;
+
+    if (!revisions_are_of(&p->revisions, schemas_now())) {
+        strcpy(s->outdated, PROGRESS_OTHER_SCHEMAS);
+        return 0;
+    }
+    if (stale > 0)
+        snprintf(
+            s->outdated, sizeof s->outdated,
+            "a schema has changed, so its column may lack values in %zu file%s that the writer "
+            "is replacing",
+            stale, stale == 1 ? "" : "s");
+    for (size_t i = 0; i < files->n; i++)
+        typed = files->at[i].is_stale ? MIN(typed, files->at[i].first - 1) : typed;
+    return typed;
+}
+
+/* Those who wait for the table must also wait until its cancels, corrections and schemas are
+ * applied. So the position in the status is the one up to which they are. */
 static void put_settled(const struct table *t, sluice_v1_TableStatus *s, const struct progress *p,
                         const struct data_files *files)
 {
     const bool splits = table_splits(t);
-    uint64_t settled = p->unsettled.n > 0 ? p->settled : UINT64_MAX;
+    const uint64_t typed = put_stale(s, p, files);
+    uint64_t settled = p->unsettled.n > 0 ? MIN(p->settled, typed) : typed;
     size_t old = 0;
 
     for (size_t i = 0; i < files->n; i++) {

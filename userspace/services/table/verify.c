@@ -164,6 +164,8 @@ static int count_events(struct verification *v)
 
     if (v->progress.withdrawn != withdrawn_digest(withdrawn))
         return FAIL(v, -EAGAIN, PROGRESS_OTHER_WITHDRAWALS ": try again");
+    if (!revisions_are_of(&v->progress.revisions, schemas_now()) || data_files_stale(&v->files) > 0)
+        return FAIL(v, -EAGAIN, PROGRESS_OTHER_SCHEMAS ": try again");
     for (; f->next <= v->progress.at.index; follower_pass(f)) {
         const int e = stops(v) ? -ECANCELED : follower_read(f, log) ?: -EAGAIN;
 

@@ -47,6 +47,7 @@ static int resume(struct writer *w, bool is_requested)
     p.writer_epoch = w->epoch;
     if (w->progress.writer_epoch < w->epoch && (e = writer_commit(w, NULL, &p, NULL)) < 0)
         return e;
+    p = w->progress; /* the commit may have changed its revisions */
     /* Iceberg cannot change a scale, and files of two shapes must never be in one snapshot. */
     if (is_requested && !table_shape_is_same(w->figures.state.shape, w->moment.shape))
         return writer_begin_replacing(w);
@@ -102,8 +103,6 @@ static int load(struct writer *w)
     struct bucket_features features;
     int is_requested, e;
 
-    if (w->is_loaded)
-        return 0;
     w->history = w->moment.history;
     w->epoch = w->moment.epoch;
     e = w->is_probed ? 0 : bucket_probe(w->site.bucket, &w->call, &features);
@@ -135,6 +134,23 @@ static int load(struct writer *w)
     if (w->part[PART_CLEAN].retry_ns == 0) /* it also mends the hint after an unfinished commit */
         w->part[PART_CLEAN].due_ns = 0;
     return 1;
+}
+
+/* New schemas are committed before any file is written with them (revisions.h). A table that begins
+ * anew takes no such commit, so it keeps its schemas until it is made. */
+static int get_ready(struct writer *w)
+{
+    const struct schemas *schemas = schemas_now();
+    int e;
+
+    if (w->is_loaded && (schemas == w->context.schemas || w->job == JOB_REPLACE))
+        return 0;
+    w->context.schemas = schemas;
+    e = w->is_loaded ? 1 : load(w);
+    if (e < 0 || w->job == JOB_REPLACE || revisions_are_of(&w->progress.revisions, schemas))
+        return e;
+    w->part[PART_PLAN].due_ns = 0;
+    return writer_commit(w, NULL, &w->progress, NULL) ?: 1;
 }
 
 /* A request, and any change by somebody else, lead to a new load. */
@@ -386,8 +402,8 @@ static int take_holes(struct writer *w, const struct holes *known)
 
 bool writer_step(struct writer *w, const struct writer_moment *moment)
 {
-    static int (*const run[PARTS])(struct writer * w) = { load, look,   clean,
-                                                          plan, append, writer_step_job };
+    static int (*const run[PARTS])(struct writer * w) = { get_ready, look,   clean,
+                                                          plan,      append, writer_step_job };
     const struct record_source *log = w->site.log;
     bool is_busy = false;
 
@@ -453,6 +469,15 @@ void writer_resign(struct writer *w)
     w->amend_problem[0] = '\0';
 }
 
+static bool has_unreadable_stale(const struct writer *w)
+{
+    for (size_t i = 0; w->moment.now_ns < w->unreadable_until_ns && i < w->files.n; i++) {
+        if (w->files.at[i].is_stale && w->files.at[i].first <= w->unreadable)
+            return true;
+    }
+    return false;
+}
+
 const struct writer_figures *writer_figures(struct writer *w)
 {
     struct writer_figures *f = &w->figures;
@@ -462,6 +487,11 @@ const struct writer_figures *writer_figures(struct writer *w)
         strcpy(f->problem, w->part[part].problem);
     if (f->problem[0] == '\0' && w->progress.unsettled.n > 0)
         strcpy(f->problem, w->amend_problem);
+    if (f->problem[0] == '\0' && f->is_loaded && has_unreadable_stale(w))
+        snprintf(f->problem, sizeof f->problem,
+                 "some rows lack the values of their schema, because record %" PRIu64
+                 " cannot be read: its pack may be frozen or damaged",
+                 w->unreadable);
     f->rebuild_index = writer_is_whole(w) ? w->rewrite.follower.next : 0;
     f->follows_withdrawals = f->is_loaded && w->progress.withdrawn != w->withdrawn;
     f->written_bytes = w->context.written_bytes;

@@ -2,9 +2,9 @@
  * writer.h - keeps the table equal to the log, step by step, while its node has the lease.
  *
  * One scan appends new events. Beside it runs one job at most, which replaces files: it compacts or
- * trims them, applies cancels and corrections, takes back what a failover has cut from the log, or
- * rebuilds the table. Each change is one commit. If its outcome is in doubt, the writer forgets
- * everything and loads the table.
+ * trims them, applies cancels, corrections and schemas, takes back what a failover has cut from the
+ * log, or rebuilds the table. Each change is one commit. If its outcome is in doubt, the writer
+ * forgets everything and loads the table.
  *
  * It has no thread and no clock: the caller passes in the time, and the epoch.
  *
@@ -39,6 +39,7 @@ struct writer_figures {
     unsigned decimals_needed; /* 0: no value is rounded */
     bool is_loaded;           /* the three above are known */
     bool follows_withdrawals; /* the table does not have the log's list yet */
+    bool follows_schemas;     /* it has stale files */
     uint64_t rebuild_index;
     uint64_t commits, written_bytes, failures, overtaken;
     char problem[SITE_PROBLEM_BYTES];

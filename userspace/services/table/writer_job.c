@@ -61,6 +61,8 @@ int writer_take_state(struct writer *w)
 {
     const int e = data_files_read(&w->files, w->table, &w->call);
 
+    revisions_mark(&w->progress.revisions, &w->files);
+    w->figures.follows_schemas = data_files_stale(&w->files) > 0;
     w->figures.state = iceberg_state(w->table);
     w->figures.decimals_needed = rounded_decimals(&w->progress.rounded, &w->files);
     w->figures.at = w->progress.at;
@@ -74,6 +76,7 @@ int writer_take_state(struct writer *w)
 /* What the files that enter the table, or those that leave it, have together. */
 struct turnover {
     uint64_t events, rows, amendments, digest;
+    bool has_stale;
     struct day_ranges days; /* whose trades they may change */
 };
 
@@ -83,6 +86,7 @@ static void count_file(struct turnover *t, const struct data_files *all, const s
     t->rows += f->rows + f->corrected;
     t->amendments += f->amendments;
     t->digest = (t->digest + f->digest) % DATA_DIGEST_END;
+    t->has_stale |= f->is_stale;
     if (f->is_split)
         amend_note_days(&t->days, all, f);
 }
@@ -131,12 +135,24 @@ static void unsettle(struct writer *w, struct progress *p, const struct day_rang
     day_ranges_join(&w->unsettled, days);
 }
 
+/* All files of a fresh table were written with the same schemas, so none is stale. */
+static void follow_schemas(const struct writer *w, struct progress *p, bool is_fresh)
+{
+    if (is_fresh)
+        p->revisions = (struct revisions){ 0 };
+    revisions_follow(&p->revisions, w->context.schemas,
+                     is_fresh ? 0 : iceberg_state(w->table).version + 1,
+                     w->progress.writer_epoch < w->epoch);
+}
+
 int writer_commit(struct writer *w, const struct scan *s, const struct progress *p,
                   bool (*goes)(const struct writer *w, const struct data_file *f))
 {
     const struct record_source *log = w->site.log;
     const enum job job = s == &w->rewrite ? w->job : JOB_NONE;
-    struct iceberg_change change = { .keep_ms = writer_keep_ms(w), .is_fresh = job == JOB_REPLACE };
+    struct iceberg_change change = { .keep_ms = writer_keep_ms(w),
+                                     .is_fresh = job == JOB_REPLACE,
+                                     .schemas = w->context.schemas };
     struct turnover coming = { 0 }, going = { 0 };
     struct progress next = *p;
     struct progress_text text;
@@ -155,7 +171,8 @@ int writer_commit(struct writer *w, const struct scan *s, const struct progress 
         change.adds = s->written_n;
     }
     change.is_compaction = job == JOB_REWRITE && keeps_events && coming.rows == going.rows &&
-                           coming.digest == going.digest;
+                           coming.digest == going.digest && !going.has_stale;
+    follow_schemas(w, &next, change.is_fresh);
     progress_write(&next, &text);
     change.property = text.property;
     change.properties = text.properties;

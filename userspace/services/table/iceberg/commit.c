@@ -4,7 +4,7 @@
  * A commit writes anew only the manifests that lose a file or have new null counts, and small ones
  * that are at most twice as large as what it writes anyway. So a table has few small manifests, an
  * entry is rewritten only a few times until its manifest is half full, and full manifests are left
- * alone.
+ * alone. The first schema gives all files a new null count, that of schema_error.
  */
 #include "table/iceberg/iceberg_private.h"
 
@@ -17,6 +17,8 @@ struct commit {
     struct bucket_call *call;
     const struct iceberg_change *change;
     int64_t id, sequence;
+    json_t *next; /* the new metadata */
+    struct iceberg_layout layout;
     bool *is_dropped;            /* for each manifest of the table */
     struct iceberg_entry *entry; /* of the new manifests */
     size_t entries, entries_room;
@@ -41,6 +43,28 @@ static int add_entry(struct commit *k, enum iceberg_status status, const struct 
     k->entry[k->entries++] = (struct iceberg_entry){ status, *f };
     if (status != ICEBERG_EXISTING)
         count(status == ICEBERG_ADDED ? &k->added : &k->deleted, f);
+    return 0;
+}
+
+static bool has_schema_error(const json_t *metadata)
+{
+    return iceberg_number(metadata, "last-column-id") > EVENT_COLUMN_ID_MAX;
+}
+
+/* Begins the new metadata, since the manifests depend on its schema. */
+static int take_schema(struct commit *k)
+{
+    const struct iceberg *t = k->table;
+    const bool is_new = k->change->is_fresh || t->version == 0;
+    struct iceberg_layout *l = &k->layout;
+
+    k->next = iceberg_metadata_next(is_new ? t->empty : t->metadata, is_new);
+    if (k->next == NULL ||
+        (k->change->schemas != NULL && iceberg_metadata_evolve(k->next, k->change->schemas) < 0) ||
+        (l->schema = json_dumps(iceberg_schema(k->next), JSON_COMPACT)) == NULL)
+        return ICEBERG_NO_MEMORY(k->call);
+    l->schema_id = (int)iceberg_number(k->next, "current-schema-id");
+    l->has_schema_error = has_schema_error(k->next);
     return 0;
 }
 
@@ -100,13 +124,14 @@ static int take_removed(struct commit *k)
 static int take_other_manifests(struct commit *k)
 {
     const struct iceberg *t = k->table;
+    const bool adds_column = k->layout.has_schema_error && !has_schema_error(t->metadata);
     int e = 0;
 
     for (size_t m = t->manifests; e == 0 && m-- > 0;) {
         const size_t live = iceberg_manifest_live(&t->manifest[m]);
         const bool is_small = live < ICEBERG_MANIFEST_ENTRIES_MAX / 2 && live <= 2 * k->entries;
 
-        if (!k->is_dropped[m] && (is_small || t->manifest[m].has_new_counts))
+        if (!k->is_dropped[m] && (is_small || t->manifest[m].has_new_counts || adds_column))
             e = take_manifest(k, m, NULL);
     }
     return e;
@@ -180,7 +205,7 @@ static int write_manifests(struct commit *k)
 
         m->snapshot_id = k->id;
         m->sequence = k->sequence;
-        e = iceberg_manifest_write(&w, &t->layout, k->entry + from, to - from, m);
+        e = iceberg_manifest_write(&w, &k->layout, k->entry + from, to - from, m);
         e = store(k, e, &w, "manifest", m->name);
     }
     return e;
@@ -223,23 +248,18 @@ static json_t *summary_of(const struct commit *k)
 static int publish_snapshot(struct commit *k)
 {
     struct iceberg *t = k->table;
-    const bool is_new = k->change->is_fresh || t->version == 0;
     char name[BUCKET_NAME_BYTES], path[ICEBERG_ROOT_BYTES + BUCKET_NAME_BYTES];
     struct buffer w = { 0 };
     int e = iceberg_manifest_list_write(&w, &t->layout, k->manifest, k->manifests, k->id);
-    json_t *next;
 
     e = store(k, e, &w, "snap", name);
     if (e < 0)
         return e;
     snprintf(path, sizeof path, "%s%s", t->layout.root, name);
-    next = iceberg_metadata_next(is_new ? t->empty : t->metadata, is_new);
-    if (iceberg_metadata_add(next, k->id, k->sequence, path, summary_of(k)) < 0) {
-        json_decref(next);
+    if (iceberg_metadata_add(k->next, k->id, k->sequence, path, summary_of(k)) < 0)
         return ICEBERG_NO_MEMORY(k->call);
-    }
-    (void)iceberg_metadata_expire(next, k->change->keep_ms);
-    return iceberg_publish(t, k->call, next);
+    (void)iceberg_metadata_expire(k->next, k->change->keep_ms);
+    return iceberg_publish(t, k->call, json_incref(k->next));
 }
 
 /* Brings the writer's own view up to date. The memory is there already. */
@@ -272,7 +292,7 @@ static void apply(struct commit *k)
 
 int iceberg_commit(struct iceberg *t, struct bucket_call *c, const struct iceberg_change *change)
 {
-    struct commit k = { t, c, change, .sequence = (int64_t)t->version + 1 };
+    struct commit k = { t, c, change, .sequence = (int64_t)t->version + 1, .layout = t->layout };
     int e = iceberg_require(t, c, change->is_fresh ? ICEBERG_REFUSED : ICEBERG_LOADED);
 
     if (e < 0)
@@ -281,7 +301,7 @@ int iceberg_commit(struct iceberg *t, struct bucket_call *c, const struct iceber
            table_shape_is_same(t->shape, iceberg_metadata_shape(t->metadata)));
     k.id = (int64_t)((uint64_t)arc4random() << 31 ^ arc4random()) | 1;
     k.is_dropped = calloc(t->manifests + 1, sizeof *k.is_dropped);
-    e = k.is_dropped != NULL ? take_entries(&k) : ICEBERG_NO_MEMORY(c);
+    e = k.is_dropped != NULL ? take_schema(&k) ?: take_entries(&k) : ICEBERG_NO_MEMORY(c);
     if (e == 0 && !ALLOC_GROW(t->file, t->files_room, k.total.files))
         e = ICEBERG_NO_MEMORY(c);
     if (e == 0 && change->is_fresh)
@@ -291,6 +311,8 @@ int iceberg_commit(struct iceberg *t, struct bucket_call *c, const struct iceber
         apply(&k);
     else
         t->standing = ICEBERG_UNKNOWN;
+    json_decref(k.next);
+    free((char *)k.layout.schema);
     free(k.is_dropped);
     free(k.entry);
     free(k.manifest);

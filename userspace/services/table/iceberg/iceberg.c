@@ -29,11 +29,10 @@ int iceberg_open(struct iceberg **ret, const struct iceberg_config *config,
     warehouse_root(t->bucket, t->layout.root);
     t->empty = iceberg_metadata_make(config, t->layout.root);
     t->shape = TABLE_SHAPE_FIRST;
-    t->layout.schema = json_dumps(first_of(t->empty, "schemas"), JSON_COMPACT);
     t->layout.spec =
         json_dumps(json_object_get(first_of(t->empty, "partition-specs"), "fields"), JSON_COMPACT);
     t->pending = json_object();
-    if (t->layout.schema == NULL || t->layout.spec == NULL || t->pending == NULL) {
+    if (t->layout.spec == NULL || t->pending == NULL) {
         iceberg_close(t);
         return text_fail(why, BUCKET_WHY_BYTES, -ENOMEM,
                          "the table's URL is not UTF-8, or there is no memory");
@@ -61,7 +60,6 @@ void iceberg_close(struct iceberg *t)
     json_decref(t->empty);
     json_decref(t->pending);
     json_decref(t->unused);
-    free((char *)t->layout.schema);
     free((char *)t->layout.spec);
     free(t->file);
     free(t);
@@ -138,16 +136,10 @@ int iceberg_find_forks(struct iceberg *t, struct bucket_call *c, bool removes)
 
 int iceberg_reshape(struct iceberg *t, struct bucket_call *c, struct table_shape shape)
 {
-    char *schema = iceberg_metadata_reshape(t->empty, shape) == 0
-                       ? json_dumps(first_of(t->empty, "schemas"), JSON_COMPACT)
-                       : NULL;
-
-    if (schema == NULL) {
+    if (iceberg_metadata_reshape(t->empty, shape) < 0) {
         t->standing = ICEBERG_UNKNOWN;
         return ICEBERG_NO_MEMORY(c);
     }
-    free((char *)t->layout.schema);
-    t->layout.schema = schema;
     t->shape = shape;
     return 0;
 }

@@ -1,7 +1,8 @@
 /*
  * iceberg.h - an Apache Iceberg table (format version 2) in a bucket or a directory, for its one
- * writer. It has the columns of event_columns_of_table(), is partitioned by day(time) and type, and
- * its files are sorted by symbol and time. Several tables share a bucket's URL:
+ * writer. It has the columns of event_columns_of_table(), and a struct for each type with a schema.
+ * It is partitioned by day(time) and type, and its files are sorted by symbol and time. Several
+ * tables share a bucket's URL:
  *
  *   _tables/NAME                           marks a table, so that a catalog can list it
  *   NAME/metadata/vN.metadata.json         version N; creating it is the commit
@@ -27,6 +28,7 @@
 #define SLUICE_TABLE_ICEBERG_ICEBERG_H
 
 #include "archive/bucket/bucket.h"
+#include "schema/schemas.h"
 #include "table/columns/event_columns.h"
 
 #define ICEBERG_NAMESPACE     "sluice"
@@ -100,6 +102,7 @@ struct iceberg_change {
     /* Begins the table anew, with the added files alone. It is the only change that is possible
      * after a load has ended in -EUCLEAN or -EPERM. */
     bool is_fresh;
+    const struct schemas *schemas; /* whose columns the table gets; NULL: the columns stay */
     /* For the snapshot's summary. Keys begin with "sluice.". None is inherited. */
     const struct iceberg_property *property;
     size_t properties;

@@ -133,17 +133,22 @@ static void take_number(struct avro_reader *r, void *ret, size_t bytes)
 
 /* --- manifests -------------------------------------------------------------------------------- */
 
-/* ClickHouse uses a column's bounds only if it knows that the column has no nulls. */
-static void put_counts(struct buffer *w, const struct iceberg_file *f, bool of_nulls)
+/* ClickHouse uses a column's bounds only if it knows that the column has no nulls. In a file that
+ * lacks schema_error, that is null in all rows. A struct gets no count, because Polars fails on one. */
+static void put_counts(struct buffer *w, const struct iceberg_layout *l,
+                       const struct iceberg_file *f, bool of_nulls)
 {
+    const uint64_t counted = f->counted | (uint64_t)l->has_schema_error
+                                              << EVENT_COLUMN_SCHEMA_ERROR;
+
     avro_put_long(w, PRESENT);
-    if (f->counted != 0)
-        avro_put_long(w, __builtin_popcountll(f->counted));
+    if (counted != 0)
+        avro_put_long(w, __builtin_popcountll(counted));
     for (int id = 0; id < EVENT_COLUMNS_END; id++) {
-        if ((f->counted >> id & 1) == 0)
+        if ((counted >> id & 1) == 0)
             continue;
         avro_put_long(w, id);
-        avro_put_long(w, (int64_t)(of_nulls ? f->nulls[id] : f->rows));
+        avro_put_long(w, (int64_t)(of_nulls && (f->counted >> id & 1) ? f->nulls[id] : f->rows));
     }
     avro_put_long(w, 0);
 }
@@ -256,8 +261,8 @@ static void put_entry(struct buffer *w, const struct iceberg_layout *l,
     avro_put_text(w, f->type);
     avro_put_long(w, (int64_t)f->rows);
     avro_put_long(w, (int64_t)f->bytes);
-    put_counts(w, f, false);
-    put_counts(w, f, true);
+    put_counts(w, l, f, false);
+    put_counts(w, l, f, true);
     put_bounds(w, f, false);
     put_bounds(w, f, true);
     put_optional(w, 1); /* the sort order */
@@ -295,9 +300,10 @@ int iceberg_manifest_write(struct buffer *w, const struct iceberg_layout *l,
                            const struct iceberg_entry *entry, size_t entries,
                            struct iceberg_manifest *m)
 {
+    char schema_id[16];
     /* clang-format off */
     const char *const header[] = {
-        "avro.schema", entry_schema, "schema", l->schema, "schema-id", "0",
+        "avro.schema", entry_schema, "schema", l->schema, "schema-id", schema_id,
         "partition-spec", l->spec, "partition-spec-id", "0", "format-version", "2",
         "content", "data", NULL,
     };
@@ -305,6 +311,7 @@ int iceberg_manifest_write(struct buffer *w, const struct iceberg_layout *l,
     int e;
 
     assert(entries > 0 && entries <= ICEBERG_MANIFEST_ENTRIES_MAX);
+    snprintf(schema_id, sizeof schema_id, "%d", l->schema_id);
     m->sequence_min = m->sequence;
     for (size_t i = 0; i < entries; i++) {
         const struct iceberg_file *f = &entry[i].file;

@@ -21,7 +21,11 @@
 /* The properties that all files of a table share. */
 struct iceberg_layout {
     char root[ICEBERG_ROOT_BYTES]; /* before a name in the bucket, this makes an absolute path */
-    const char *schema, *spec;     /* JSON: the schema, and the fields of the partition spec */
+    const char *spec;              /* JSON: the fields of the partition spec */
+    /* The rest describes the schema of the snapshot whose manifests are being written. */
+    const char *schema; /* JSON */
+    int schema_id;
+    bool has_schema_error;
 };
 
 enum iceberg_status { ICEBERG_EXISTING, ICEBERG_ADDED, ICEBERG_DELETED, ICEBERG_STATUSES };

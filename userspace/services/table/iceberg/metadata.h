@@ -28,6 +28,8 @@ struct table_shape iceberg_metadata_shape(const json_t *m);
 /* A copy that may be changed. If `is_new`, it has a UUID of its own. Its time is now, but never
  * before the time that it had. */
 json_t *iceberg_metadata_next(const json_t *m, bool is_new);
+/* Gives m the columns of these schemas, in a new current schema if they differ from its own. */
+int iceberg_metadata_evolve(json_t *m, const struct schemas *schemas);
 /* Is m as Sluice wrote it, for the table of which `empty` is the beginning? Returns 0, or -EPERM or
  * -EUCLEAN and a sentence. */
 int iceberg_metadata_check(json_t *m, const json_t *empty, char why[BUCKET_WHY_BYTES]);
@@ -37,7 +39,7 @@ char *iceberg_metadata_print(json_t *m);
 /* Makes a snapshot the current one. Takes the summary. */
 int iceberg_metadata_add(json_t *m, int64_t id, int64_t sequence, const char *manifest_list,
                          json_t *summary);
-/* Drops old snapshots, but never the current one. Returns how many. */
+/* Drops old snapshots and their schemas, but never the current ones. Returns how many snapshots. */
 size_t iceberg_metadata_expire(json_t *m, uint64_t keep_ms);
 
 /* The snapshots are in the order of their commits. All of these take NULL. */
@@ -54,6 +56,14 @@ static inline json_t *iceberg_snapshot(const json_t *m, size_t i)
 static inline json_t *iceberg_current(const json_t *m)
 {
     return iceberg_snapshot(m, iceberg_snapshots(m) - 1);
+}
+
+/* The current schema, which is always the last one. */
+static inline json_t *iceberg_schema(const json_t *m)
+{
+    const json_t *all = json_object_get(m, "schemas");
+
+    return json_array_get(all, json_array_size(all) - 1);
 }
 
 static inline int64_t iceberg_number(const json_t *object, const char *key)
