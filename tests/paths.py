@@ -27,7 +27,7 @@ ELSEWHERE = (
     'cms.h', 'opentelemetry/*',  # other projects
     'orphans/',  # in a data directory
     '*restart.sh',  # in the output of `sluice deploy`
-    '*/NAME.*', '*/FOLDER', '*/format-NAME', 'a.c',  # placeholders, and a field of a pattern
+    '*/NAME.*', '*/FOLDER', '*/format-NAME', 'firm.proto', 'a.c',  # placeholders, and a field of a pattern
 )
 # Inputs of tests, and records of earlier releases.
 NOT_READ = ('tests/fuzz/corpus/', 'tests/released/*/', 'tests/paths.py')

@@ -30,7 +30,7 @@ _Static_assert(sizeof(struct checkpoint_header) + 2 * sizeof(sluice_v1_Checkpoin
                        CLUSTER_RULES_MAX *
                            (4 + sluice_v1_RuleState_size - CLUSTER_UNFINISHED_BYTES) +
                        CLUSTER_UNFINISHED_ALL_BYTES + 8 + CLUSTER_RULES_TEXT_BYTES + 8 +
-                       CLUSTER_FORMATS_BYTES +
+                       CLUSTER_FORMATS_BYTES + 8 + CLUSTER_SCHEMAS_BYTES +
                        CLUSTER_LETTER_ROWS_MAX * (3 + sluice_v1_RuleLetterRow_size) +
                        CLUSTER_FEEDS_MAX * (4 + sluice_v1_CollectedFeed_size) +
                        CLUSTER_ALL_RUNS_MAX * (4 + sluice_v1_ProducerRun_size) +

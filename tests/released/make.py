@@ -35,6 +35,7 @@ No event in them expires, and they have no certificates, so they do not age.
     homes          a node that knows where its directory lay, with its bucket and its table
     grants         three nodes, of which the last has a token in its file that the first has removed
     unfinished     a flow with more unfinished executions than the offsets of its lanes can list
+    schemas        a schema and a deleted one in a checkpoint, and a change after it
     dismissed      a dismissed gap in a checkpoint, and another one after it
     withdrawn      withdrawals in a checkpoint, and another one and an undo after it
     settled        a settled withdrawal in a checkpoint, and another one after it; a group that is newer than both
@@ -83,6 +84,7 @@ import released_requests
 import releases
 import report_rig
 import rule_rig
+import schema_rig
 import sluice
 from kept_node import (KeptCluster, acknowledge, answers_of, dedupe_versions, events_of, feed_member, gaps_of,
                        kept_node, market_of, restart_feed_in_outage, saved_answers_of, send_numbered, shares_of,
@@ -917,6 +919,25 @@ def loads(target: str) -> None:
     pack("loads", home, expected, target)
 
 
+def schemas(target: str) -> None:
+    home = os.path.join(WORK, "schemas")
+    node = kept_node(home, 1, {"node.id": 1})
+    node.start()
+    keep_events(node)
+    firm = schema_rig.Proto()
+    number = firm.register(node)
+    firm.register(node, "deleted")
+    node.cli("schema", "delete", "deleted", "--yes")
+    with node.stream() as s:
+        s.batch([schema_rig.event(number, schema_rig.execution(firm, n), "e%d" % n) for n in range(3)])
+    fill_until_checkpoint(node)
+    schema_rig.Proto(schema_rig.FIRM.replace("qty", "quantity").replace("bytes token = 12;", "")).register(node)
+    expected = {**contents(node), "schema": node.json("schema", "show", "execution"),
+                "bodies": [e["execution"] for e in rule_rig.lines(node, "query", "--type", "execution")]}
+    node.kill()
+    pack("schemas", home, expected, target)
+
+
 def spilled(target: str) -> None:
     cluster = KeptCluster("spilled", 3, write=True)
     cluster.start()
@@ -1081,7 +1102,7 @@ def make(target: str, *parts: str) -> None:
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
                   requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, skips, rollbacks,
                   fixed, long_list, spilled, reopened, reopened_stream, heartbeats, joining, paused, protocol,
-                  dismissed, settled, loads, stripes, configuration):
+                  dismissed, settled, loads, schemas, stripes, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

@@ -118,6 +118,7 @@ WAYS = [
     Way("sluice xdp policy test --event"),  # after the promotion, which allows its sender
     Way("sluice xdp top", add="--count 1"),
     Way("sluice config"),
+    Way("sluice schema"),
     Way("sluice gaps"),
     Way("sluice tap", add="--count 1", needs_drops=True),
     Way("sluice tap --dropped type_rate", before="sluice xdp policy set quote rate 1 burst 1", needs_drops=True),
@@ -170,6 +171,7 @@ FILES = {
     "prod.yaml": "name: prod\nregions:\n  one:\n"
                  + "".join(f"    {n}: {{host: 127.0.0.{n}, zone: z{n}}}\n" for n in (1, 2, 3)),
     "day.csv.gz": "id,type,timestamp,symbol,price,size\na,trade,<moment>,MSFT,187.5,100\n",
+    "firm.proto": 'syntax = "proto3"; package firm; message Execution { string account = 1; }',
     "sluiced.log": "",
     "validation/index.py": HANDLER, "storage/lambda_function.py": HANDLER,
 }
@@ -333,7 +335,7 @@ def subcommand_helps() -> dict[str, str]:
 
 def test_the_help_of_a_subcommand_names_only_options_that_it_takes() -> None:
     values: dict[str, list[str]] = {"": [], "ROLE": ["admin"], "PATTERN": [PATTERN],
-                                    "HOST,...": ["localhost"], "MS": ["100"]}
+                                    "HOST,...": ["localhost"], "MS": ["100"], "NUMBER": ["64"]}
     for name, text in subcommand_helps().items():
         words, options = name.split()[1:], listed_options(text)
         assert text.startswith(name) and name in text.partition("\nExamples:\n")[2]

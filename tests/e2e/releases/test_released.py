@@ -24,6 +24,7 @@ import proof_rig
 import archive_rig
 import released_commands
 import released_requests
+import schema_rig
 import sluice
 import table_rig
 from flow_rig import execution
@@ -418,6 +419,21 @@ def test_loads(commit: str, has_checkpoint: bool) -> None:
     expect(b"another reading" in node.cli(*send, "Asia/Tokyo", code=4).stderr, "the refusal")
     holds(node, expected)
     expect(b"duplicates  1" in node.cli(*send, "UTC", "--round", "8").stdout, "the same reading")
+
+
+@released("schemas.tar.xz")
+@pytest.mark.parametrize("has_checkpoint", (True, False))
+def test_schemas(commit: str, has_checkpoint: bool) -> None:
+    """a changed schema still decodes its events, and a deleted one continues its revisions"""
+    home, expected = unpacked(commit, "schemas")
+    node = kept_node(home, 1)
+    if not has_checkpoint:
+        shutil.rmtree(os.path.join(node.data, "checkpoint"))
+    node.start()
+    holds(node, expected)
+    assert node.json("schema", "show", "execution") == expected["schema"]
+    assert [e["execution"] for e in lines(node, "query", "--type", "execution")] == expected["bodies"]
+    assert node.json("schema", "set", "deleted", schema_rig.Proto().descriptors, "Leg")["revision"] == 3
 
 
 @released("flows.tar.xz")

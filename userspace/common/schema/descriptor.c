@@ -1,6 +1,6 @@
 /*
  * descriptor.c - see descriptor.h. It lists all messages and enums of the set by their full names,
- * and then expands one message. The tags are those of google/protobuf/descriptor.proto.
+ * and then expands one message. The tags are those of Google's FileDescriptorProto and its parts.
  */
 #include "schema/descriptor.h"
 
@@ -192,7 +192,9 @@ static int find_message(struct reading *r, const char *name, struct type **ret)
     const struct type *nearest = NULL;
     uint32_t found = 0, all = 0, least = UINT32_MAX;
 
-    for (struct type *t = r->type; t < r->type + r->types; t++) {
+    for (size_t i = 0; i < r->types; i++) {
+        struct type *t = &r->type[i];
+
         if (!is_users_message(t))
             continue;
         const uint32_t far = name != NULL ? name_distance(last, strrchr(t->name, '.') + 1) : 0;

@@ -94,13 +94,13 @@ static int merge_names(struct merge *m, struct schema_field *f, struct pair p, s
         const size_t n = strcspn(at, " ");
 
         if (called(in.now, at, n) == NULL)
-            end += sprintf(end, " %.*s", (int)n, at);
+            end = mempcpy(mempcpy(end, " ", 1), at, n);
         else if (called(in.now, at, n) != p.now)
             tell(m, 0, f, "loses its former name %.*s", (int)n, at);
         at += n;
     }
     if (strcmp(p.was->name, f->name) != 0) {
-        end += sprintf(end, " %s", p.was->name);
+        end = mempcpy(mempcpy(end, " ", 1), p.was->name, p.was->name_bytes);
         tell(m, 0, f, "is the new name of %s", p.was->name);
     }
     if (end > former)

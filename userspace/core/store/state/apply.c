@@ -279,6 +279,7 @@ static void store_close(void *arg)
     s->expiry.first = s->expiry.clock_ns = s->expiry.record_ns = s->expiry.begun_ns = 0;
     publish_withdrawn(s, NULL);
     s->history_n = s->positions.n = s->loads->n = 0;
+    s->has_had_schemas |= s->rules->schemas_bytes > 0;
     cluster_rules_clear(s->rules);
     cluster_gaps_clear(s->gaps);
     tell_rules(s);
@@ -287,11 +288,15 @@ static void store_close(void *arg)
     s->have_hash_key = s->settings_told = s->ahead.is_read = false;
 }
 
-/* Gives admission the settings at the log's end, unless it still has those from before a close. */
+/* Gives admission the settings at the log's end, unless it still has those from before a close.
+ * Schemas are published only from now on. */
 static void look_ahead(struct store *s)
 {
+    const bool was_ahead = settings_ahead_get(s) != NULL;
+
     settings_ahead_read(s);
-    if (s->settings_told)
+    s->has_had_schemas |= s->rules->schemas_bytes > 0;
+    if (s->settings_told && (was_ahead || settings_ahead_get(s) != NULL || s->has_had_schemas))
         tell_settings(s);
 }
 

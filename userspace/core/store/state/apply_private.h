@@ -20,6 +20,7 @@ struct store {
     struct expiry_now expiry;
     struct withdrawn *lists; /* all that expiry.withdrawn has pointed to, the newest first */
     bool settings_told;      /* since the index was closed; the workers start with the defaults */
+    bool has_had_schemas;    /* when it was opened or closed */
     uint64_t log_first;      /* the log's beginning, as the checkpoint has it; 0: not known */
     uint64_t lost;           /* the same for sluice.v1.Begins.lost */
     uint64_t log_end; /* when the index was opened: up to there, the settings are at least as new */

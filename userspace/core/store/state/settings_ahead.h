@@ -1,6 +1,7 @@
 /*
- * settings_ahead.h - the settings and schemas at the end of the local log, by which a restarted member admits
- * events until it knows what is committed (docs/design/datagram-queue.md#a-start-without-a-leader).
+ * settings_ahead.h - the settings and schemas at the end of the local log, by which a restarted
+ * member admits events until it knows what is committed
+ * (docs/design/datagram-queue.md#a-start-without-a-leader).
  *
  * Thread:  the cluster thread's.
  * Errors:  a record that cannot be read ends the search, with a warning.

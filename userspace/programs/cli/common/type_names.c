@@ -6,14 +6,18 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/clock.h"
+#include "cli/common/incomplete.h"
 #include "cluster/rules.h"
 #include "deliver/report/rule_report.h"
 #include "event/event_envelope.h"
 #include "schema/schemas.h"
 
-#define ASK_AGAIN_NS (5 * NS_PER_S)
+#define ASK_AGAIN_NS  (5 * NS_PER_S)
+#define BUSY_TRIES    100u
+#define BUSY_PAUSE_US 20000u
 
 static const struct cli_options *from;
 static struct settings known;
@@ -50,12 +54,12 @@ struct schema_list {
 static int take_schema(void *arg, const sluice_v1_RuleListed *listed)
 {
     struct schema_list *l = arg;
+    const size_t key = strlen(listed->state.name) + 1, json = strlen(listed->definition) + 1;
 
-    if (strlen(listed->state.name) + strlen(listed->definition) + 2 > sizeof l->text - l->bytes)
+    if (key + json > sizeof l->text - l->bytes)
         return -EBADMSG;
-    l->bytes += (size_t)sprintf(l->text + l->bytes, "%s%c%s", listed->state.name, '\0',
-                                listed->definition) +
-                1;
+    memcpy(mempcpy(l->text + l->bytes, listed->state.name, key), listed->definition, json);
+    l->bytes += key + json;
     return 0;
 }
 
@@ -75,16 +79,25 @@ static int read_schemas(const struct admin_response *r, struct schema_list *ret)
                : cli_unreadable();
 }
 
-static int ask_for_schemas(const struct cli_options *o, bool *ret_denied)
+/* *ret_code is the errno of the node's refusal, or 0. A node serves only a few such requests at a
+ * time, and each is short, so many readers that start together take turns. */
+static int ask_for_schemas(const struct cli_options *o, uint32_t *ret_code)
 {
     const struct admin_request q = { .which = ADMIN_RULE,
                                      .rule.kind = sluice_v1_RuleRequest_Kind_SCHEMA_LIST };
     struct schema_list *list = cli_alloc(sizeof *list);
     struct admin_response response;
     struct admin_client c;
-    int rc = cli_ask(&c, o, &q) ?: cli_any_response_to(&c, &q, &response);
+    int rc;
 
-    *ret_denied = rc == CLI_OK && response.code == EACCES;
+    for (unsigned tries = 1;; tries++) {
+        rc = cli_ask(&c, o, &q) ?: cli_any_response_to(&c, &q, &response);
+        *ret_code = rc == CLI_OK ? response.code : 0;
+        if (*ret_code != EBUSY || tries == BUSY_TRIES)
+            break;
+        admin_client_close(&c);
+        usleep(BUSY_PAUSE_US);
+    }
     if (rc == CLI_OK)
         rc = read_schemas(&response, list);
     if (rc == CLI_OK && schemas_publish(list->text, list->bytes) < 0)
@@ -94,28 +107,31 @@ static int ask_for_schemas(const struct cli_options *o, bool *ret_denied)
     return rc;
 }
 
-int type_names_schemas(const struct cli_options *o) { return ask_for_schemas(o, &(bool){ false }); }
+int type_names_schemas(const struct cli_options *o) { return ask_for_schemas(o, &(uint32_t){ 0 }); }
 
 /* After a failure, the schemas of the last answer stay, and it asks again later. Only a node of 0.8
- * denies the request to somebody who may read events. */
+ * denies the request to somebody who may read events. If a node refuses it otherwise, it may still
+ * give events, so the command must not end as if it had decoded them. */
 static void fetch_schemas(void)
 {
-    static bool has_answer_or_said;
     char *const kept = cli_kept_error;
+    const bool is_first = schemas_asked_ns == 0;
     char error[CLI_ERROR_BYTES];
-    bool is_denied;
+    uint32_t code;
     int rc;
 
     if (!is_asking_thread || from == NULL ||
-        (schemas_asked_ns != 0 && clock_monotonic_ns() - schemas_asked_ns < ASK_AGAIN_NS))
+        (!is_first && clock_monotonic_ns() - schemas_asked_ns < ASK_AGAIN_NS))
         return;
     cli_kept_error = error;
-    rc = ask_for_schemas(from, &is_denied);
+    rc = ask_for_schemas(from, &code);
     cli_kept_error = kept;
     schemas_asked_ns = clock_monotonic_ns();
-    if (rc != CLI_OK && !is_denied && !has_answer_or_said)
-        cli_error(CLI_OK, "the schemas of your own types are not known: %s", error);
-    has_answer_or_said = true;
+    if (rc == CLI_OK || code == EACCES || !is_first)
+        return;
+    cli_error(CLI_NEGATIVE, "the schemas of your own types are not known: %s", error);
+    if (code != 0)
+        incomplete_note("unreadable");
 }
 
 void type_names_from(const struct cli_options *o)

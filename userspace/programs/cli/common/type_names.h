@@ -1,5 +1,5 @@
 /*
- * type_names.h - the names of the users' own event types, and their schemas, as the daemon has them.
+ * type_names.h - the names and schemas of the users' own event types, as the daemon has them.
  *
  * One thread; some 20 KB of static memory.
  */

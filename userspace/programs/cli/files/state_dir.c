@@ -1,6 +1,7 @@
 /*
  * state_dir.c - finds the newest stored state of a data directory, a backup or a bucket, and
- * follows the withdrawals, prunes, gaps, schemas and settings of queries from there through the records.
+ * follows the withdrawals, prunes, gaps, schemas and settings of queries from there through the
+ * records.
  */
 #include "cli/files/state_dir.h"
 

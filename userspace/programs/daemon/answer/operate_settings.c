@@ -38,21 +38,6 @@ static void settings_run(void *arg)
     memcpy(s->history, history, s->n * sizeof *history);
 }
 
-int pipeline_settings(struct pipeline *p, struct settings *ret)
-{
-    struct settings_call *call = malloc(sizeof *call);
-    int e;
-
-    if (call == NULL)
-        return -ENOMEM;
-    call->p = p;
-    e = cluster_call(p->cluster, settings_run, call);
-    if (e == 0)
-        *ret = call->settings;
-    free(call);
-    return e;
-}
-
 struct settings_each {
     struct settings_call *call;
     admin_setting_fn each;
@@ -193,19 +178,6 @@ int pipeline_recent_settings(void *arg, bool history, admin_setting_fn each, voi
     return list_settings(arg, history, false, each, each_arg);
 }
 
-/* Two changes that were checked at the same time may exclude each other, and then the later one
- * changes nothing (store/state/apply.c). Had the change at this index an effect? */
-static bool has_effect(struct settings_call *call, uint64_t index)
-{
-    if (cluster_call(call->p->cluster, settings_run, call) < 0)
-        return true;
-    for (size_t i = call->n; i > 0 && call->history[i - 1].index >= index; i--) {
-        if (call->history[i - 1].index == index)
-            return true;
-    }
-    return call->n > 0 && call->history[0].index > index; /* it is among those that came before */
-}
-
 /* Nodes of the previous release ignore a setting that they do not know, for good. So all members
  * must be known to support it, even if another node leads. */
 static int check_version(const struct settings_call *call, const char *key,
@@ -237,27 +209,6 @@ static int check_schemas(struct settings *s, const sluice_v1_Setting *change,
                              schema_name(schema), type);
     }
     return 0;
-}
-
-int64_t pipeline_commit_setting(struct pipeline *p, uint64_t epoch, sluice_v1_Setting *change,
-                                const struct admin_asker *asker, char sentence[LOG_ERROR_BYTES])
-{
-    struct settings_call *call = malloc(sizeof *call);
-    int64_t index;
-
-    if (call == NULL)
-        return -ENOMEM;
-    call->p = p;
-    change->uid = asker->uid;
-    change->time_ns = clock_unix_ns();
-    snprintf(change->by, sizeof change->by, "%s", asker->name);
-    index = cluster_propose_setting(p->cluster, epoch, change, sentence);
-    if (index > 0 && !has_effect(call, (uint64_t)index))
-        index =
-            text_fail(sentence, LOG_ERROR_BYTES, -EAGAIN,
-                      "another change came first, and excludes this one: check it, and try again");
-    free(call);
-    return index;
 }
 
 static int64_t set(struct settings_call *call, sluice_v1_Setting *change,
