@@ -124,10 +124,16 @@ struct block_request {
 };
 
 struct block_exception {
-    uint64_t first_index; /* DUPLICATE: the place of the first one */
-    uint16_t request;     /* index into request[] */
-    uint16_t position;    /* in the request */
-    uint16_t first_slot;
+    union {
+        uint64_t first_index;                   /* DUPLICATE: the place of the first one */
+        const struct schema_field *unfit_field; /* BODY_INVALID, which only a worker finds */
+    };
+    uint16_t request;  /* index into request[] */
+    uint16_t position; /* in the request */
+    union {
+        uint16_t first_slot;
+        uint16_t unfit_fault; /* enum body_fault */
+    };
     uint16_t reason; /* enum Reason of wire.proto */
 };
 

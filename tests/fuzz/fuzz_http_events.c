@@ -80,7 +80,7 @@ static void receipt_check(const struct http_events *e, const struct slice *slice
             r.duplicates += reason == sluice_v1_Reason_DUPLICATE;
             r.refused += reason != sluice_v1_Reason_DUPLICATE;
             exception[r.exceptions++] =
-                (struct receipt_exception){ INT64_MAX, UINT32_MAX, i, reason, 0 };
+                (struct receipt_exception){ INT64_MAX, UINT32_MAX, i, .reason = reason };
         } else {
             r.accepted++;
             if (id.bytes == 0)

@@ -76,7 +76,7 @@ static void event_check(struct line *l, struct slice event, bool is_open)
     line_reset(l);
 }
 
-static void body_check(const struct mapping *m, bool is_open, const char *body, size_t bytes)
+static void request_check(const struct mapping *m, bool is_open, const char *body, size_t bytes)
 {
     static struct slice slices[BATCH_EVENTS_MAX];
     static struct http_reader *reader;
@@ -216,8 +216,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
         return 0;
     }
     end += strlen(DIVIDER);
-    body_check(named != NULL ? named->mapping : m, strcmp(name, "open") == 0, end,
-               (size_t)(text + bytes - end));
+    request_check(named != NULL ? named->mapping : m, strcmp(name, "open") == 0, end,
+                  (size_t)(text + bytes - end));
     recognise(named != NULL ? named->mapping : m, end, (size_t)(text + bytes - end));
     recording_check(named != NULL ? named->mapping : m, end, text + bytes);
     broker_check(named != NULL ? named->mapping : m, end, (size_t)(text + bytes - end));

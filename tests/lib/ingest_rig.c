@@ -215,8 +215,8 @@ void rig_print(const struct ledger *l)
             (uintmax_t)l->receipts_undeliverable, (uintmax_t)l->receive_paused,
             (uintmax_t)l->udp_receipts, (uintmax_t)l->udp_receipts_unsent);
     for (unsigned i = 1; i < LEDGER_REASONS; i++) {
-        if (l->reason[i] > 0)
-            fprintf(stderr, "reason %s %ju\n", reason_name(i), (uintmax_t)l->reason[i]);
+        if (LEDGER_REASON(l, i) > 0)
+            fprintf(stderr, "reason %s %ju\n", reason_name(i), (uintmax_t)LEDGER_REASON(l, i));
     }
 }
 

@@ -110,8 +110,9 @@ static void detail_is_what_nanopb_reads(const struct event *ev, const uint8_t *d
         assert_int_equal(ev->orderbook.is_snapshot, e.detail.orderbook.is_snapshot);
         break;
     default:
-        assert_int_equal(ev->schema.bytes, strlen(e.detail.custom.schema));
-        assert_memory_equal(ev->schema.data, e.detail.custom.schema, ev->schema.bytes);
+        assert_int_equal(ev->custom.schema.bytes, strlen(e.detail.custom.schema));
+        assert_memory_equal(ev->custom.schema.data, e.detail.custom.schema,
+                            ev->custom.schema.bytes);
     }
 }
 

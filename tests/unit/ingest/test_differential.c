@@ -273,7 +273,7 @@ static char *detail_print(char *to, const struct event *ev)
         return bar_print(to, &ev->bar);
     case sluice_v1_Event_custom_tag:
         to += sprintf(to, "custom ");
-        return hex(to, ev->schema.data, ev->schema.bytes);
+        return hex(to, ev->custom.schema.data, ev->custom.schema.bytes);
     default:
         return to + sprintf(to, "none");
     }

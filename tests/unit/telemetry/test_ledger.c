@@ -64,7 +64,7 @@ static void any_counter_that_is_off_by_one_is_found(void **state)
     static const size_t first = offsetof(struct ledger, datagrams_seen) / 8;
     static const size_t events = offsetof(struct ledger, decoded) / 8;
     static const size_t end =
-        (offsetof(struct ledger, reason) + sizeof(uint64_t[LEDGER_REASONS])) / 8;
+        (offsetof(struct ledger, reason) + sizeof(uint64_t[LEDGER_FIRST_REASONS])) / 8;
     struct ledger_sums s;
 
     for (size_t i = first; i < end; i++) {
@@ -161,7 +161,7 @@ static void names_are_there_and_differ(void **state)
     }
     assert_string_equal(reason_name(sluice_v1_Reason_DUPLICATE), "duplicate");
     assert_string_equal(reason_name(sluice_v1_Reason_DUPLICATE + 1), "unknown");
-    assert_string_equal(reason_name(sluice_v1_Reason_WITHDRAWN + 1), "unknown");
+    assert_string_equal(reason_name(LEDGER_REASONS), "unknown");
     assert_string_equal(reason_name(UINT32_MAX), "unknown");
     for (unsigned i = 0; i < DROP_N; i++) {
         for (unsigned j = 0; j < i; j++)

@@ -94,7 +94,7 @@ void ledger_check(const struct ledger *l, struct ledger_sums *ret)
         ret->events_balance = ret->events_balance && ret->type_balances[t];
     }
     for (unsigned i = 0; i < LEDGER_REASONS; i++)
-        reasons += l->reason[i];
+        reasons += LEDGER_REASON(l, i);
     if (reasons != ret->invalid + ret->refused || l->reason[sluice_v1_Reason_REASON_NONE] != 0)
         ret->events_balance = false;
 }

@@ -24,9 +24,11 @@
 
 #define LEDGER_TYPES   128u
 #define LEDGER_CLASSES 4u
-#define LEDGER_REASONS 32u /* enum Reason of wire.proto below 32 */
+#define LEDGER_REASONS 33u /* enum Reason of wire.proto below 33 */
 #define LEDGER_DROPS   32u /* room for enum datagram_drop */
 #define LEDGER_TOKENS  24u /* room for enum token_fault */
+
+#define LEDGER_FIRST_REASONS 32u /* that have a counter in the middle of the stored ledger */
 
 /* What became of a datagram that did not reach decode. Stored: new ones come last. */
 enum datagram_drop {
@@ -76,7 +78,7 @@ struct ledger {
     uint64_t committed[LEDGER_TYPES];
     uint64_t unaccounted[LEDGER_TYPES]; /* in flight when a run ended without closing its ledger */
 
-    uint64_t reason[LEDGER_REASONS];       /* invalid and refused events by enum Reason */
+    uint64_t reason[LEDGER_FIRST_REASONS]; /* invalid and refused events by enum Reason */
     uint64_t stage_events[4], stage_ns[4]; /* decode, validate, enrich, batch */
 
     /* The program in the driver. */
@@ -88,8 +90,8 @@ struct ledger {
 
     /* Events and datagrams that the shadow policy would have dropped, and that were not dropped,
      * since the shadow policy was begun; and the other way round. */
-    uint64_t shadow_drop[LEDGER_DROPS], shadow_taken;         /* datagrams */
-    uint64_t shadow_refused[LEDGER_REASONS], shadow_admitted; /* events; [0]: neither */
+    uint64_t shadow_drop[LEDGER_DROPS], shadow_taken;               /* datagrams */
+    uint64_t shadow_refused[LEDGER_FIRST_REASONS], shadow_admitted; /* events; [0]: neither */
 
     /* TCP */
     uint64_t connections_accepted, connections_refused, connections_closed, connections_timed_out;
@@ -108,7 +110,13 @@ struct ledger {
     /* Events that are synced to the spill. For a worker, this outcome is final. */
     uint64_t spilled[LEDGER_TYPES];
     uint64_t spill_settled[LEDGER_TYPES]; /* of those: moved on by ledger_settle_spill() */
+
+    uint64_t later_reason[LEDGER_REASONS - LEDGER_FIRST_REASONS]; /* continues `reason` */
 };
+
+/* The counter of any enum Reason below LEDGER_REASONS. */
+#define LEDGER_REASON(l, n)                                                                        \
+    (*((n) < LEDGER_FIRST_REASONS ? &(l)->reason[n] : &(l)->later_reason[(n)-LEDGER_FIRST_REASONS]))
 
 /* Adds `from` to `to`, term by term. */
 void ledger_add(struct ledger *to, const struct ledger *from);

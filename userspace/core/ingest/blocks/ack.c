@@ -13,6 +13,7 @@
  */
 #include <assert.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "ingest/blocks/ack.h"
 #include "ingest/blocks/doubt.h"
@@ -21,6 +22,11 @@
 #include "ingest/blocks/tracer.h"
 #include "ingest/core/core.h"
 #include "net/frame.h"
+
+#define DETAIL_HEAD_BYTES 4u  /* its tag and length, and a longer length of its exception */
+#define DETAIL_BYTES_MIN  40u /* of a sentence that is cut */
+/* A receipt with stored events may yet get a durability, other counts, and a refusal around it. */
+#define RECEIPT_SPARE_BYTES 40u
 
 /* Returns how many events are doubted (doubt.c), and so not decided yet. */
 static uint32_t tally(struct worker *w, const struct block *b)
@@ -47,7 +53,7 @@ static uint32_t tally(struct worker *w, const struct block *b)
             }
             break;
         case VERDICT_REFUSED:
-            assert(b->refuse_reason < LEDGER_REASONS);
+            assert(b->refuse_reason < LEDGER_FIRST_REASONS);
             l->refused[type]++;
             l->reason[b->refuse_reason ?: sluice_v1_Reason_ARCHIVE_UNREADABLE]++;
             break;
@@ -104,6 +110,11 @@ static uint32_t exceptions_fill(struct ack *ack, const struct block *b, uint32_t
 
         if (e->reason == 0)
             continue;
+        if (e->reason == sluice_v1_Reason_BODY_INVALID) {
+            ack->exception[count++] =
+                (struct receipt_exception){ .position = p, .reason = e->reason };
+            continue;
+        }
         ack->exception[count++] = (struct receipt_exception){
             .first_index = is_archived ? 0 : e->first_index,
             .archived = is_archived ? e->first_index : 0,
@@ -180,6 +191,36 @@ static uint32_t receipt_fill(struct receipt *ret, struct ack *ack, const struct 
     return ret->accepted;
 }
 
+/* Adds the sentences of BODY_INVALID for as long as the receipt stays within the room that its
+ * request has reserved. That room is for the largest exception of each event, so much of it is left.
+ * If even the first sentence is too long, it loses its beginning. */
+static void details_fill(struct ack *ack, const struct block_request *q, const struct receipt *r)
+{
+    const ssize_t reserved = MIN(q->bytes, receipt_bytes_max(q->positions));
+    ssize_t room = 0;
+    char *at = ack->details;
+
+    for (struct receipt_exception *x = ack->exception; x < ack->exception + r->exceptions; x++) {
+        const struct block_exception *e = &ack->by_position[x->position];
+        const bool is_first = at == ack->details;
+
+        if (x->reason != sluice_v1_Reason_BODY_INVALID)
+            continue;
+        if (is_first)
+            room = reserved - frame_put_receipt(NULL, 0, r) - DETAIL_HEAD_BYTES -
+                   (q->events > 0 ? RECEIPT_SPARE_BYTES : 0);
+        const ssize_t bytes = (ssize_t)strlen(body_sentence(at, e->unfit_fault, e->unfit_field));
+
+        room -= DETAIL_HEAD_BYTES;
+        if (bytes > room && (!is_first || room < DETAIL_BYTES_MIN))
+            return;
+        x->detail = bytes > room ? memcpy(at + bytes - room, "...", 3) : at;
+        x->detail_bytes = (uint32_t)MIN(bytes, room);
+        room -= bytes;
+        at += bytes;
+    }
+}
+
 /* --- answering ----------------------------------------------------------------------------- */
 
 static void answer(struct worker *w, const struct block *b)
@@ -198,6 +239,8 @@ static void answer(struct worker *w, const struct block *b)
             slot += b->verdict[event] == VERDICT_COMMITTED;
         event = end_of(q);
         slot += receipt_fill(&receipt, w->ack, b, r, slot);
+        if (q->events < q->positions)
+            details_fill(w->ack, q, &receipt);
         if (!doubt_takes(w, b, (uint16_t)r, &receipt, w->ack->exception))
             hold_deliver(w, q, b->term >> CLUSTER_EPOCH_SHIFT, &receipt);
     }

@@ -4,6 +4,7 @@
 #ifndef SLUICE_INGEST_BLOCKS_ACK_H
 #define SLUICE_INGEST_BLOCKS_ACK_H
 
+#include "ingest/blocks/receipt.h"
 #include "ingest/core/core.h"
 #include "net/frame.h"
 
@@ -13,6 +14,7 @@ struct ack {
     struct block_exception by_position[BATCH_EVENTS_MAX];
     struct receipt_exception exception[BATCH_EVENTS_MAX];
     struct receipt_assigned assigned[BATCH_EVENTS_MAX];
+    char details[RECEIPT_BYTES_MAX + BODY_SENTENCE_BYTES];
 };
 
 /* Answers all requests of b, and counts the results of its events. */

@@ -29,7 +29,7 @@
 #include "ingest/transport/connection.h"
 #include "net/frame.h"
 
-/* A receipt that waits, with its lists and ids behind it. */
+/* A receipt that waits, with its lists, ids and details behind it. */
 struct doubt {
     struct doubt *next;
     struct comparison *comparison; /* NULL: it only waits for earlier receipts */
@@ -230,10 +230,13 @@ static struct doubt *doubt_new(struct worker *w, const struct block_request *q, 
 {
     size_t lists = r->exceptions * sizeof *r->exception + r->assigned * sizeof *r->assigned_id;
     size_t bytes = sizeof(struct doubt) + lists + r->assigned * (size_t)ASSIGNED_ID_BYTES;
-    struct doubt *d = ring_take(w->doubts, bytes, w->doubts->bytes);
     struct receipt_assigned *assigned;
+    struct doubt *d;
     uint8_t *id;
 
+    for (uint32_t i = 0; i < r->exceptions; i++)
+        bytes += r->exception[i].detail_bytes;
+    d = ring_take(w->doubts, bytes, w->doubts->bytes);
     if (d == NULL)
         return NULL;
     *d = (struct doubt){ .request = *q, .epoch = epoch, .receipt = *r };
@@ -245,8 +248,12 @@ static struct doubt *doubt_new(struct worker *w, const struct block_request *q, 
         assigned[i] = r->assigned_id[i];
         assigned[i].id = memcpy(id, r->assigned_id[i].id, ASSIGNED_ID_BYTES);
     }
-    if (r->exceptions > 0)
-        memcpy(d->exception, r->exception, r->exceptions * sizeof *d->exception);
+    for (uint32_t i = 0; i < r->exceptions; id += r->exception[i++].detail_bytes) {
+        d->exception[i] = r->exception[i];
+        if (r->exception[i].detail_bytes > 0)
+            d->exception[i].detail =
+                memcpy(id, r->exception[i].detail, r->exception[i].detail_bytes);
+    }
     d->receipt.exception = d->exception;
     d->receipt.assigned_id = assigned;
     return d;

@@ -410,6 +410,7 @@ static bool is_final(const struct receipt *r)
         case sluice_v1_Reason_SAMPLED_OUT:
         case sluice_v1_Reason_TYPE_NOT_ADMITTED:
         case sluice_v1_Reason_VALUE_OUT_OF_RANGE:
+        case sluice_v1_Reason_BODY_INVALID:
             break;
         default:
             return false;

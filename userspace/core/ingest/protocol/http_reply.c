@@ -15,8 +15,9 @@
 #include "telemetry/ledger.h"
 
 #define HEAD_BYTES    768u
-#define RECEIPT_BYTES 768u /* of a receipt's JSON, without its events and notes */
+#define RECEIPT_BYTES 864u /* of a receipt's JSON, without its events and notes */
 #define ENTRY_BYTES   168u /* of an entry in `events`, without the event's own id */
+/* The details of all entries together are shorter than their receipt, and these two include that. */
 
 /* --- text ----------------------------------------------------------------------------------- */
 
@@ -235,6 +236,10 @@ static char *put_exception(char *at, const struct receipt_exception *e)
     } else {
         at = PUT(at, ",\"status\":\"refused\",\"reason\":\"");
         at = PUT(stpcpy(at, reason_name(e->reason)), "\"");
+    }
+    if (e->detail_bytes > 0) {
+        at = PUT(at, ",\"detail\":");
+        at += text_json_put(at, e->detail, e->detail_bytes);
     }
     if (e->archived != 0)
         return PUT_MEMBER(at, ",\"archived\":", e->archived);

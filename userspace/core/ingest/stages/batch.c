@@ -98,12 +98,19 @@ static void event_add(const struct stages *s, struct block *b, const struct even
 
 static void exception_add(struct block *b, const struct event *ev)
 {
+    struct block_exception *e = &b->exception[b->exceptions];
+
     assert(b->exceptions < BLOCK_EXCEPTIONS_MAX);
-    b->exception[b->exceptions++] = (struct block_exception){
+    b->exceptions++;
+    *e = (struct block_exception){
         .request = ev->request,
         .position = ev->position,
         .reason = ev->reason,
     };
+    if (ev->reason == REASON(BODY_INVALID)) { /* a published schema is never freed */
+        e->unfit_field = ev->custom.check.field;
+        e->unfit_fault = (uint16_t)ev->custom.check.fault;
+    }
 }
 
 /* After a wait in a spool, a quote without a time counts as a retry. It is the block's last one. */

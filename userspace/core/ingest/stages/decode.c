@@ -389,7 +389,8 @@ static unsigned custom_decode(struct event *ev, struct wire w)
     struct slice pair[2] = { { 0 } };
     unsigned reason = pair_decode(w, bytes_max, pair);
 
-    ev->schema = pair[0];
+    ev->custom.schema = pair[0];
+    ev->custom.body = pair[1];
     return reason;
 }
 

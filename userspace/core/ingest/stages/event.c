@@ -44,7 +44,7 @@ void event_refuse(struct stages *s, struct event *ev, unsigned reason)
         s->ledger->refused[ev->type]++;
     else
         s->ledger->invalid[ev->type]++;
-    s->ledger->reason[reason]++;
+    LEDGER_REASON(s->ledger, reason)++;
 }
 
 /* Returns a kind of bucket that no other worker, policy or live datagram uses. */

@@ -17,6 +17,7 @@
 #include "config/settings/settings.h"
 #include "proto/event.pb.h"
 #include "proto/wire.pb.h"
+#include "schema/body.h"
 #include "telemetry/ledger.h"
 
 #define EVENTS_RUN_MAX       32u
@@ -63,7 +64,10 @@ struct event {
         sluice_v1_Quote quote;
         sluice_v1_OrderBook orderbook;
         sluice_v1_Bar bar;
-        struct slice schema; /* Custom */
+        struct {
+            struct slice schema, body;
+            struct body_check check; /* set by validate, if the type has a schema */
+        } custom;
     };
 };
 

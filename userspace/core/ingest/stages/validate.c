@@ -25,6 +25,7 @@
  *                both fields are the producer's own.
  *   bar          has a length, and its high is not below its low. Open and close may lie outside:
  *                vendors take them from auctions and settlements.
+ *   custom       its body fits the schema of its type, if there is one (schema/body.h).
  *   enrichment   absent, because only Sluice sets it.
  *   bytes        at most event.bytes_max; a deep order book may have more.
  *   upgrade      nothing in it that a member of the cluster may not know.
@@ -48,6 +49,7 @@
 #include "ingest/stages/limits.h"
 #include "ingest/stages/stages.h"
 #include "net/auth/identities.h"
+#include "schema/schemas.h"
 
 #define SCALE_MAX   18u
 #define TRACE_BYTES 25u
@@ -132,7 +134,7 @@ static bool strings_valid(const struct event *ev)
         if (!slice_utf8(&ev->attribute_key[i]) || !slice_utf8(&ev->attribute_value[i]))
             return false;
     }
-    return ev->detail != sluice_v1_Event_custom_tag || slice_utf8(&ev->schema);
+    return ev->detail != sluice_v1_Event_custom_tag || slice_utf8(&ev->custom.schema);
 }
 
 static inline bool detail_matches(const struct event *ev)
@@ -200,7 +202,16 @@ __attribute__((noinline)) static unsigned extra_check(const struct stages *s,
     return REASON(REASON_NONE);
 }
 
-static bool detail_valid(const struct event *ev)
+__attribute__((noinline)) static bool custom_valid(struct event *ev)
+{
+    const struct schema *schema = schemas_of_type(ev->type);
+    const struct body_cell body = { ev->custom.body.bytes, ev->custom.body.data };
+
+    ev->custom.check = (struct body_check){ 0 };
+    return schema == NULL || body_check(&ev->custom.check, schema->field, body);
+}
+
+static bool detail_valid(struct event *ev)
 {
     switch (ev->detail) {
     case sluice_v1_Event_trade_tag:
@@ -211,6 +222,8 @@ static bool detail_valid(const struct event *ev)
         return orderbook_valid(&ev->orderbook);
     case sluice_v1_Event_bar_tag:
         return bar_valid(&ev->bar);
+    case sluice_v1_Event_custom_tag:
+        return custom_valid(ev);
     default:
         return true;
     }
@@ -231,7 +244,7 @@ static unsigned timestamp_check(const struct settings *c, const struct event *ev
                                                                    : REASON(REASON_NONE);
 }
 
-static unsigned event_check(const struct stages *s, const struct event *ev)
+static unsigned event_check(const struct stages *s, struct event *ev)
 {
     const struct settings *c = &s->admission->settings;
 
@@ -256,7 +269,8 @@ static unsigned event_check(const struct stages *s, const struct event *ev)
     if (ev->traceparent.bytes != 0 && ev->traceparent.bytes != TRACE_BYTES)
         return REASON(VALUE_OUT_OF_RANGE);
     if (!detail_valid(ev))
-        return REASON(VALUE_OUT_OF_RANGE);
+        return ev->detail == sluice_v1_Event_custom_tag ? REASON(BODY_INVALID)
+                                                        : REASON(VALUE_OUT_OF_RANGE);
     return timestamp_check(c, ev, ev->receive_time_ns, s->history);
 }
 

@@ -75,6 +75,8 @@ static const char *member_of(const struct event *ev)
         return "enrichment";
     case REASON(EXTRA_INVALID):
         return "extra";
+    case REASON(BODY_INVALID):
+        return "body";
     case REASON(VALUE_OUT_OF_RANGE):
         return ev->traceparent.bytes % TEXT_TRACEPARENT_BYTES != 0 ? "traceparent"
                                                                    : detail_name(ev);
@@ -93,10 +95,16 @@ uint32_t refused_bytes_max(const struct worker *w)
 void refused_event(struct worker *w, const struct origin *from, const struct event *ev)
 {
     const uint32_t bytes_max = event_bytes_allowed(&w->stages.admission->settings, ev);
-    char message[160] = "";
+    char message[BODY_SENTENCE_BYTES] = "";
 
     if (ev->reason == REASON(DECODE_BOUNDS) && ev->raw.bytes > bytes_max)
         snprintf(message, sizeof message, "the event " REFUSED_TOO_LONG, ev->raw.bytes, bytes_max);
+    if (ev->reason == REASON(BODY_INVALID))
+        body_sentence(message, ev->custom.check.fault, ev->custom.check.field);
+    if (ev->reason == REASON(TYPE_UNKNOWN) && ev->type >= SETTINGS_CUSTOM_MIN)
+        snprintf(message, sizeof message,
+                 "type %u has no name: `sluice schema set` or `sluice config set` gives it one",
+                 ev->type);
     if (ev->reason == REASON(SAMPLED_OUT)) /* the operator wants that, and no sender is at fault */
         return;
     refused_from(w, from,

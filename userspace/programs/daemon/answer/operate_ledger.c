@@ -148,10 +148,10 @@ void pipeline_answer_ledger(void *arg, sluice_v1_LedgerResponse *r)
         pipeline_add_count(r->drops, &r->drops_count, sizeof r->drops / sizeof r->drops[0],
                            datagram_drop_name((enum datagram_drop)d), all.datagram_drop[d]);
     for (unsigned i = 1; i < LEDGER_REASONS; i++) {
-        if (all.reason[i] > 0)
+        if (LEDGER_REASON(&all, i) > 0)
             pipeline_add_count(r->reasons, &r->reasons_count,
                                sizeof r->reasons / sizeof r->reasons[0], reason_name(i),
-                               all.reason[i]);
+                               LEDGER_REASON(&all, i));
     }
     ledger_types(p, &all, &sums, r);
     ledger_streams(&all, r);

@@ -117,7 +117,7 @@ static void shadow_fill(struct pipeline *p, const struct ledger *run,
             pipeline_add_count(r->shadow, &r->shadow_count, COUNT_OF(r->shadow),
                                datagram_drop_name((enum datagram_drop)d), run->shadow_drop[d]);
     }
-    for (unsigned i = 1; i < LEDGER_REASONS; i++) {
+    for (unsigned i = 1; i < LEDGER_FIRST_REASONS; i++) {
         if (run->shadow_refused[i] > 0)
             pipeline_add_count(r->shadow_events, &r->shadow_events_count,
                                COUNT_OF(r->shadow_events), reason_name(i), run->shadow_refused[i]);

@@ -99,7 +99,7 @@ void pipeline_figures(void *arg, sluice_v1_RuleFigures *ret)
                  run.datagram_drop[DROP_TYPE_DROPPED] - run.datagram_drop[DROP_SECOND_COPY];
     ret->errors = run.frames_malformed; /* whose events were never counted */
     for (unsigned reason = 0; reason < LEDGER_REASONS; reason++)
-        ret->errors += is_error(reason) ? run.reason[reason] : 0;
+        ret->errors += is_error(reason) ? LEDGER_REASON(&run, reason) : 0;
     ret->latency_count = LATENCY_BOUNDS + 1;
     pthread_mutex_lock(&p->snapshot_lock);
     for (unsigned i = 0; i < p->workers; i++) {
