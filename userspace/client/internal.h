@@ -189,6 +189,7 @@ struct sluice_client {
     uint32_t types;                          /* that the server named there */
     sluice_v1_TypeName type[CLIENT_TYPES_MAX];
     const char *format; /* format.h; NULL: no mapping is wanted */
+    uint32_t schema_of; /* format.h; 0: no schema is wanted */
     char *mapping;
     struct sluice_stats stats;
     _Atomic enum report_stage report_stage; /* only the thread ends REPORT_QUEUED */

@@ -15,6 +15,7 @@
 #include "base/protobuf/event_details.h"
 #include "base/text.h"
 #include "base/utf8.h"
+#include "import/event_body.h"
 #include "import/event_form_private.h"
 #include "import/json/json_extra.h"
 
@@ -262,6 +263,69 @@ static int flat_id_take(struct form *f, const struct form_field *field,
     return rc;
 }
 
+/* --- the fields of a schema ------------------------------------------------------------------- */
+
+/* Has an event of a user's type a member with this name? */
+static bool is_of_event(const char *name)
+{
+    return form_find(&form_event, name) != NULL || flat_find(&form_custom, name) != NULL ||
+           json_extra_is_flat(name) || strcmp(name, "attributes") == 0 ||
+           strcmp(name, "custom") == 0;
+}
+
+/* Begins the body if the object has fields of its type's schema. Returns whether they are bare. */
+static bool body_begin(struct form *f, const struct json_tree *t, const struct json_node *object)
+{
+    const struct json_node *type = member_find(t, object, "type");
+    const struct schema *s = is(type, VALUE_TEXT) || is(type, VALUE_NUMBER)
+                                 ? event_body_schema(type->value.text, type->value.bytes)
+                             : f->given_type != NULL
+                                 ? event_body_schema(f->given_type, strlen(f->given_type))
+                                 : NULL;
+    const struct schema_field *field;
+    bool has_path = false, has_bare = false;
+
+    if (s == NULL)
+        return false;
+    JSON_EACH (n, t, object) {
+        has_path |= !is(n, VALUE_NULL) && event_body_path(s, n->name, &field, f->body.error) != 0;
+        has_bare |= !is_of_event(n->name) && event_body_bare(s, n->name) != NULL;
+    }
+    has_bare &= !has_path && member_find(t, object, "ingestionId") == NULL;
+    if (has_path || has_bare) {
+        f->event.type = (sluice_v1_EventType)s->type;
+        body_draft_init(&f->body, s);
+    }
+    return has_bare;
+}
+
+/* Returns 1 if the member is only the body's, 0 if it is also or only the event's, or -EINVAL. */
+static int body_member_take(struct form *f, const struct json_tree *t, const struct json_node *n,
+                            bool is_bare)
+{
+    const struct schema *s = f->body.schema;
+    const struct schema_field *field = NULL;
+    const bool is_own = is_of_event(n->name);
+    char error[SCHEMA_ERROR_BYTES];
+
+    if (is(n, VALUE_NULL))
+        return 0;
+    if (is_bare)
+        field = body_field_at(s->field, n->name, error);
+    if (is_bare ? field == NULL && !is_own : event_body_path(s, n->name, &field, error) < 0)
+        return form_fail_as(f, FORM_FAULT_UNKNOWN, n->name, "%s", error);
+    if (field == NULL)
+        return 0;
+    if (is_own && !event_body_shares(form_find(&form_event, n->name)))
+        return form_fail_value(f, n->name,
+                               "may be the event's or its message's: write the message's fields "
+                               "inside \"%s\": {...}",
+                               schema_name(s));
+    return event_body_add(f, field, body_given_of(t, n)) ?: !is_own;
+}
+
+/* --- the flat event --------------------------------------------------------------------------- */
+
 static bool lacks_size(const struct form *f)
 {
     const sluice_v1_Trade *trade = &f->event.detail.trade;
@@ -276,7 +340,8 @@ static bool lacks_size(const struct form *f)
     return true;
 }
 
-static int flat_take(struct form *f, const struct json_tree *t, const struct json_node *object)
+static int flat_take(struct form *f, const struct json_tree *t, const struct json_node *object,
+                     bool is_bare)
 {
     const struct form_field *type = form_find(&form_event, "type");
     const struct json_node *named = member_find(t, object, "type");
@@ -289,11 +354,13 @@ static int flat_take(struct form *f, const struct json_tree *t, const struct jso
     JSON_EACH (value, t, object) {
         const char *name = value->name;
         const struct form_field *field = form_find(&form_event, name);
+        const int taken =
+            rc < 0 || f->body.schema == NULL ? rc : body_member_take(f, t, value, is_bare);
 
-        if (rc < 0)
-            return rc;
-        if (is(value, VALUE_NULL) || is_added(name) || field == type ||
-            (!field && json_extra_is_flat(name)))
+        if (taken < 0)
+            return taken;
+        if (taken > 0 || is(value, VALUE_NULL) || is_added(name) || field == type ||
+            strcmp(name, JSON_EVENT_SCHEMA_ERROR) == 0 || (!field && json_extra_is_flat(name)))
             continue;
         if (field && once_check(f, &form_event, field, &seen) < 0)
             return -EINVAL;
@@ -322,8 +389,10 @@ static int event_take(struct form *f, const struct json_tree *t, struct json_sli
 
     if (!is(object, VALUE_OBJECT))
         return form_fail(f, "not a JSON object");
-    if (is_flat(t, object))
-        return json_extra_take_flat(f, t, text) < 0 ? -EINVAL : flat_take(f, t, object);
+    const bool is_bare = body_begin(f, t, object);
+
+    if (f->body.schema != NULL || is_flat(t, object))
+        return json_extra_take_flat(f, t, text) < 0 ? -EINVAL : flat_take(f, t, object, is_bare);
     extra = member_find(t, object, "extra");
     if (extra && !is(extra, VALUE_NULL) && json_extra_take_message(f, t, extra) < 0)
         return -EINVAL;

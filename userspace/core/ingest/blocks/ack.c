@@ -192,7 +192,7 @@ static uint32_t receipt_fill(struct receipt *ret, struct ack *ack, const struct 
 }
 
 /* Adds the sentences of BODY_INVALID for as long as the receipt stays within the room that its
- * request has reserved. That room is for the largest exception of each event, so much of it is left.
+ * request has reserved. That room is for the largest exception of each event, so much is left.
  * If even the first sentence is too long, it loses its beginning. */
 static void details_fill(struct ack *ack, const struct block_request *q, const struct receipt *r)
 {

@@ -17,7 +17,7 @@
 #define HEAD_BYTES    768u
 #define RECEIPT_BYTES 864u /* of a receipt's JSON, without its events and notes */
 #define ENTRY_BYTES   168u /* of an entry in `events`, without the event's own id */
-/* The details of all entries together are shorter than their receipt, and these two include that. */
+/* These two include the entries' details, which together are shorter than their receipt. */
 
 /* --- text ----------------------------------------------------------------------------------- */
 

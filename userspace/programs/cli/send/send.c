@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "cli/common/cli.h"
+#include "cli/load/cluster_schemas.h"
 #include "base/text.h"
 #include "cli/common/profile.h"
 #include "cli/common/reach.h"
@@ -473,6 +474,9 @@ static int input_open(struct send_events *e)
                 : !e->options->format && e->csv.error[0] && e->csv.header.cells > 0
                     ? ". Without --csv, usual names and vendors' formats are recognised"
                     : "");
+    if (rc < 0 && cluster_schemas_state() == CLUSTER_SCHEMAS_FAILED)
+        send_error(0, "if it has the fields of a schema: %s could not be asked for that",
+                   e->options->address);
     return rc < 0 ? SEND_BAD_INPUT : 0;
 }
 

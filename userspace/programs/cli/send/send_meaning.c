@@ -428,7 +428,8 @@ int send_types_open(struct send_events *e, struct send_tcp *t)
         return 0;
     }
     fprintf(stderr, "sluice send: --custom-type: %s\n",
-            t ? "the server names no such type (`sluice config set type.NAME NUMBER` does)"
+            t ? "the server names no such type (`sluice schema set` or `sluice config set "
+                "type.NAME NUMBER` does)"
               : "names are for TCP, where the server tells them: give the type's number");
     return SEND_USAGE;
 }

@@ -18,6 +18,7 @@
 
 #include "base/clock.h"
 #include "base/private_file.h"
+#include "cli/load/cluster_schemas.h"
 #include "cli/print/print_event.h"
 #include "cli/send/send_load.h"
 #include "cli/send/send_tcp.h"
@@ -299,16 +300,8 @@ static int client_open(struct send_tcp *t)
     const struct send_options *o = t->options;
     struct sluice_options options;
 
-    sluice_options_init(&options);
-    options.token_file = o->token_file;
-    options.insecure = o->insecure_token;
-    options.addresses = o->address;
-    send_times_set(&options, o);
-    options.ca = o->tls.ca;
-    options.cert = o->tls.cert;
-    options.key = o->tls.key;
+    send_client_options(&options, o);
     options.retry_transient = 1;
-    options.producer = o->producer;
     options.durability = o->durability;
     options.requests_in_flight_max = o->requests_in_flight;
     options.allow_missing_ids = t->rollback.may_lack_ids = o->allow_missing_ids;
@@ -416,12 +409,12 @@ int send_tcp_type(void *tcp, const char *name)
     return type;
 }
 
-/* Once the cluster has a name for its type, a second start would take the line for an event, and
- * count it among the stored ones. */
+/* Once the cluster has a name or a schema for its type, a second start would take the line for an
+ * event, and count it among the stored ones. */
 void send_tcp_bad_line(struct send_tcp *t, uint64_t ordinal)
 {
     pthread_mutex_lock(&t->mutex);
-    if (t->lacks_type)
+    if (t->lacks_type || cluster_schemas_state() != CLUSTER_SCHEMAS_UNASKED)
         is_missing(t, ordinal);
     pthread_mutex_unlock(&t->mutex);
 }

@@ -30,6 +30,20 @@ static inline void send_times_set(struct sluice_options *to, const struct send_o
         to->ping_ms = (uint32_t)(o->give_up_s * 1000 / 3) + 1;
 }
 
+/* Sets what every connection of a run has. */
+static inline void send_client_options(struct sluice_options *ret, const struct send_options *o)
+{
+    sluice_options_init(ret);
+    ret->token_file = o->token_file;
+    ret->insecure = o->insecure_token;
+    ret->addresses = o->address;
+    send_times_set(ret, o);
+    ret->ca = o->tls.ca;
+    ret->cert = o->tls.cert;
+    ret->key = o->tls.key;
+    ret->producer = o->producer;
+}
+
 struct send_stall {
     uint64_t answered, since_ns; /* the count of answered events, and when it last changed */
     bool is_reported;
