@@ -24,6 +24,8 @@
 #include "cli/print/event_line.h"
 #include "cluster/read/pack_segments.h"
 #include "net/frame.h"
+#include "schema/body_encode.h"
+#include "schema/schemas.h"
 #include "store/event_out.h"
 #include "store/state/apply.h"
 #include "query/index/make.h"
@@ -198,6 +200,60 @@ static size_t trade_make(uint8_t *to)
     return EVENT_BYTES;
 }
 
+/* Two messages of 12 fields: one has only scalars, and one a time, a message, a list and a map. */
+// clang-format off
+#define SCHEMA(type, name, last_fields)                                                            \
+    #type "\0{\"revision\":1,\"type\":" #type ",\"name\":\"" name "\",\"message\":\"M\","          \
+    "\"reading\":1,\"ids\":40,\"id\":0,\"enums\":[{\"NONE\":0,\"BUY\":1}],\"fields\":["            \
+    "[0,1,\"account\",9,0,2],[0,2,\"order\",9,0,4],[0,3,\"side\",14,0,6,0,0,1],"                   \
+    "[0,4,\"qty\",3,0,8],[0,5,\"price\",1,0,10],[0,6,\"final\",8,0,12],[0,11,\"trader\",13,1,14]," \
+    "[0,12,\"note\",9,0,16]," last_fields "]}\0"
+#define BODY(last_values)                                                                          \
+    "{\"account\":\"ACC1\",\"order\":\"o123456\",\"side\":\"BUY\",\"qty\":1500,\"price\":187.5,"   \
+    "\"final\":true,\"trader\":7,\"note\":\"n\"," last_values "}"
+
+static const char schemas[] =
+    SCHEMA(64, "flat", "[0,7,\"sent\",3,0,18],[0,8,\"venue\",9,0,20],[0,9,\"fee\",1,0,22],"
+           "[0,10,\"desk\",9,0,24]")
+    SCHEMA(65, "nested", "[0,7,\"sent\",10,1,18],[0,8,\"leg\",11,1,20],[10,1,\"venue\",9,0,22],"
+           "[10,2,\"price\",1,0,24],[0,9,\"fills\",17,2,26],[0,10,\"tags\",11,3,28],"
+           "[14,1,\"key\",9,0,30],[14,2,\"value\",9,0,32]");
+static const char *const bodies[] = {
+    BODY("\"sent\":1790000000123456789,\"venue\":\"XNAS\",\"fee\":0.25,\"desk\":\"equities\""),
+    BODY("\"sent\":\"2026-12-21T10:00:00.145Z\",\"leg\":{\"venue\":\"XNAS\",\"price\":187.25},"
+         "\"fills\":[1,-2],\"tags\":{\"desk\":\"d1\"}")
+};
+// clang-format on
+static unsigned own_type; /* of the events in frames; 0: they are trades */
+
+/* Its source is as long as it takes to have the size of a trade. */
+static size_t message_make(uint8_t *to)
+{
+    static struct body_draft d;
+    const struct schema *s = schemas_of_type(own_type);
+    const char *json = bodies[own_type - SETTINGS_CUSTOM_MIN];
+    const struct body_given all = { .value = { VALUE_TEXT, (uint32_t)strlen(json), json } };
+    uint8_t *at = wire_put_number(to, sluice_v1_Event_type_tag, own_type);
+
+    if (d.schema != s) {
+        body_draft_init(&d, s);
+        check(body_draft_add(&d, s->field, all) == 0 && body_draft_encode(&d) == 0, d.error);
+    }
+    const int source_bytes = (int)(EVENT_BYTES - 33 - d.bytes);
+
+    check(source_bytes > 0, "a body is too long");
+    at += sprintf((char *)at, "\x12%c%*s\x1a\x08", source_bytes, source_bytes, "s");
+    at = mempcpy(at, &next_id, sizeof next_id);
+    at = wire_put_fixed64(at, sluice_v1_Event_timestamp_ns_tag, next_time_ns());
+    at += sprintf((char *)at,
+                  "\x2a\x04"
+                  "AAPL%c%c\x12%c",
+                  sluice_v1_Event_custom_tag << 3 | WIRE_LENGTH, (int)d.bytes + 2, (int)d.bytes);
+    check(mempcpy(at, d.body, d.bytes) == to + EVENT_BYTES, "an event has another size");
+    next_id++;
+    return EVENT_BYTES;
+}
+
 static void send_all(int fd, const uint8_t *data, size_t bytes)
 {
     size_t at = fake_ring_receive(fd, data, bytes);
@@ -234,7 +290,7 @@ static uint64_t round_of_frames(void)
 
         for (unsigned i = 0; i < BATCH_EVENTS; i++) {
             at += (size_t)frame_put_event_head(batch + at, sizeof batch - at, EVENT_BYTES);
-            at += trade_make(batch + at);
+            at += own_type != 0 ? message_make(batch + at) : trade_make(batch + at);
         }
         bytes += rig_batch_frame(frames + bytes, sizeof frames - bytes, next_id, batch, at);
     }
@@ -434,6 +490,9 @@ int main(int argc, char **argv)
     /* The ring is a fake one, so it works even where the kernel refuses io_uring. */
     check(setenv("SLUICE_TEST_ENGINE", io_engine_name(IO_ENGINE_URING), 1) == 0, "no memory");
     rig_init(&http_rig);
+    rig_set(&http_rig, "type.flat", "64");
+    rig_set(&http_rig, "type.nested", "65");
+    check(schemas_publish(schemas, sizeof schemas - 1) == 0, "no schemas");
     http_listen();
     store_begin(argv[1]);
     CALLGRIND_START_INSTRUMENTATION;
@@ -449,6 +508,10 @@ int main(int argc, char **argv)
     count_rounds("admit_new", ADMISSION, round_of_frames, 4, false);
     next_id -= (4 + 1) * ROUND_FRAMES * BATCH_EVENTS;
     count_rounds("admit_duplicate", ADMISSION, round_of_frames, 4, true);
+    own_type = 64;
+    count_rounds("worker_tcp_flat_message", WORKER, round_of_frames, 4, false);
+    own_type = 65;
+    count_rounds("worker_tcp_nested_message", WORKER, round_of_frames, 4, false);
     count_index(log);
     count_tree(log);
     count_pack(log);

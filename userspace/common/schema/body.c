@@ -181,7 +181,8 @@ bool body_check_field(struct body_check *c, const struct schema_field *f, struct
     return check_field(c, f, cell);
 }
 
-bool body_check(struct body_check *c, const struct schema_field *message, struct body_cell of)
+__attribute__((noinline)) static bool
+check_any(struct body_check *c, const struct schema_field *message, struct body_cell of)
 {
     struct body_cell cell[SCHEMA_FIELDS_MAX];
 
@@ -192,6 +193,148 @@ bool body_check(struct body_check *c, const struct schema_field *message, struct
             return false;
     return true;
 }
+
+/* --- the usual body --------------------------------------------------------------------------- */
+
+/* Serializers write fields by their numbers, so one pass beside the schema can accept nearly all
+ * bodies, at about half the cost. These functions return false for whatever else they meet, such as
+ * an unknown field, and check_any() then decides. They count values as that does. */
+
+static bool is_usual(uint32_t *values, const struct schema_field *message, const uint8_t *at,
+                     const uint8_t *end);
+
+/* The take_ functions return the place behind what they have read, or NULL. */
+INLINE const uint8_t *take_varint(const uint8_t *at, const uint8_t *end, uint64_t *ret)
+{
+    if (__builtin_expect(at < end && *at < 0x80, 1)) {
+        *ret = *at;
+        return at + 1;
+    }
+    if (end - at >= 2 && at[1] < 0x80) {
+        *ret = (at[0] & 0x7fu) | (unsigned)at[1] << 7;
+        return at + 2;
+    }
+    const struct wire_number n = wire_varint_long((struct wire){ at, end });
+
+    *ret = n.value;
+    return n.end;
+}
+
+/* A tag with more bytes than it needs is not usual. */
+INLINE const uint8_t *take_tag(const uint8_t *at, const uint8_t *end, uint64_t *ret)
+{
+    const uint8_t *next = take_varint(at, end, ret);
+
+    return next == at + 1 || (next != NULL && next[-1] != 0) ? next : NULL;
+}
+
+__attribute__((noinline)) static bool is_time(const uint8_t *at, uint64_t bytes)
+{
+    return body_time((struct body_cell){ bytes, at }, &(struct body_time){ 0 });
+}
+
+INLINE const uint8_t *take_usual(uint32_t *values, const struct schema_field *f, const uint8_t *at,
+                                 const uint8_t *end)
+{
+    uint64_t n;
+
+    if (f->wire == WIRE_FIXED64)
+        return end - at >= 8 ? at + 8 : NULL;
+    if (f->wire == WIRE_FIXED32)
+        return end - at >= 4 ? at + 4 : NULL;
+    if ((at = take_varint(at, end, &n)) == NULL)
+        return NULL;
+    if (f->kind == SCHEMA_ENUM)
+        return (n < f->words && f->word[n].number == (int32_t)n) ||
+                       (body_number_fits(f, n) && schema_word_name(f, (int32_t)n) != NULL)
+                   ? at
+                   : NULL;
+    if (f->wire == WIRE_VARINT)
+        return n <= 1 || body_number_fits(f, n) ? at : NULL;
+    if (n > (size_t)(end - at))
+        return NULL;
+    const bool fits = f->kind == SCHEMA_STRING    ? short_text_valid(at, n)
+                      : f->kind == SCHEMA_MESSAGE ? is_usual(values, f, at, at + n)
+                                                  : f->kind == SCHEMA_BYTES || is_time(at, n);
+
+    return fits ? at + n : NULL;
+}
+
+/* Takes a list after its first tag: packed numbers, or the entries that follow one another. */
+__attribute__((noinline)) static const uint8_t *take_usual_list(uint32_t *values,
+                                                                const struct schema_field *f,
+                                                                const uint8_t *at,
+                                                                const uint8_t *end)
+{
+    const uint64_t tag = (uint64_t)f->number << 3 | WIRE_LENGTH;
+    const uint8_t *const first = at - wire_varint_bytes(tag), *next = at;
+    uint32_t entries = 0;
+    uint64_t n = tag;
+
+    if (f->wire != WIRE_LENGTH) {
+        if ((at = take_varint(at, end, &n)) == NULL || n > (size_t)(end - at))
+            return NULL;
+        for (end = at + n; at != NULL && at < end; ++*values)
+            at = take_usual(values, f, at, end);
+        return at;
+    }
+    if (f->label == SCHEMA_MAP && f->child[1]->kind == SCHEMA_MESSAGE)
+        return NULL; /* an entry may lack that message, whose defaults count */
+    for (; next != NULL && n == tag; entries++) {
+        if ((at = take_usual(values, f, next, end)) == NULL)
+            return NULL;
+        next = take_tag(at, end, &n);
+    }
+    *values += entries;
+    return f->label == SCHEMA_MAP && entries > 1 &&
+                   has_key_twice(f, (struct body_cell){ (uint64_t)(at - first), first })
+               ? NULL
+               : at;
+}
+
+static bool is_usual(uint32_t *values, const struct schema_field *message, const uint8_t *at,
+                     const uint8_t *end)
+{
+    const struct schema_field *const *child = message->child, *const *last =
+                                                                  child + message->children;
+    uint64_t oneofs = 0, tag;
+
+    *values += message->children;
+    while (at < end) {
+        const struct schema_field *f;
+
+        if ((at = take_tag(at, end, &tag)) == NULL)
+            return false;
+        do {
+            if (child == last)
+                return false;
+            f = *child++;
+        } while (f->number != tag >> 3);
+        if (f->oneof != 0 && ((oneofs ^= UINT64_C(1) << f->oneof % 64) >> f->oneof % 64 & 1) == 0)
+            return false;
+        if (schema_is_list(f))
+            at = (tag & 7) == WIRE_LENGTH ? take_usual_list(values, f, at, end) : NULL;
+        else
+            at = (tag & 7) == f->wire ? take_usual(values, f, at, end) : NULL;
+        if (at == NULL)
+            return false;
+    }
+    return true;
+}
+
+bool body_check(struct body_check *c, const struct schema_field *message, struct body_cell of)
+{
+    uint32_t values = c->values;
+
+    /* An entry of a map may lack a message, whose defaults count. */
+    if (message->label == SCHEMA_MAP || of.number > BODY_BYTES_LIMIT || of.data == NULL ||
+        !is_usual(&values, message, of.data, of.data + of.number) || values > BODY_VALUES_MAX)
+        return check_any(c, message, of);
+    c->values = values;
+    return true;
+}
+
+/* --- sentences -------------------------------------------------------------------------------- */
 
 const char *body_sentence(char ret[BODY_SENTENCE_BYTES], enum body_fault fault,
                           const struct schema_field *f)
