@@ -55,5 +55,6 @@ def with_pairs(value: Any) -> Any:
     return [with_pairs(entry) for entry in value] if isinstance(value, list) else value
 
 
-read = {"pyarrow": by_pyarrow, "polars": by_polars, "duckdb": by_duckdb}[sys.argv[1]]
-pickle.dump([with_pairs(row) for row in read(sys.argv[2])], sys.stdout.buffer, protocol=4)
+if __name__ == "__main__":
+    read = {"pyarrow": by_pyarrow, "polars": by_polars, "duckdb": by_duckdb}[sys.argv[1]]
+    pickle.dump([with_pairs(row) for row in read(sys.argv[2])], sys.stdout.buffer, protocol=4)

@@ -15,7 +15,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static const struct iceberg_layout layout = { "s3://lake/", "", "" };
+static const struct iceberg_layout layout = { "s3://lake/", "", .schema = "" };
 
 static void check_file(const struct iceberg_file *f)
 {

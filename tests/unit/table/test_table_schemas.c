@@ -5,6 +5,9 @@
 #pragma GCC diagnostic ignored "-Wunused-function" /* of the rig */
 #include "tests/unit/table/writer_rig.h"
 
+#include "table/iceberg/metadata.h"
+#include "table/iceberg/warehouse.h"
+
 #define OWN 64u
 
 /* Its fields are optional int64 with the numbers from 1. Without any, the type has no schema. */
@@ -205,6 +208,28 @@ static void rows_that_have_expired_leave_with_the_rewrite(void **state)
     assert_table(2);
 }
 
+static void a_schema_leaves_the_metadata_with_its_last_snapshot(void **state)
+{
+    struct bucket_call c = { 0 };
+    const json_t *schemas;
+    uint64_t version;
+    json_t *m;
+
+    t.table.snapshot_age_s_max = 0;
+    for (unsigned revision = 1; revision <= 3; revision++) {
+        set_schema(revision, revision);
+        run(2);
+    }
+    assert_int_equal(warehouse_newest(t.site.bucket, &c, t.table.name, &version, &m), 0);
+    schemas = json_object_get(m, "schemas");
+    assert_int_equal(json_array_size(schemas), 1);
+    assert_int_equal(iceberg_number(json_array_get(schemas, 0), "schema-id"), 3);
+    json_decref(m);
+    restart();
+    run(2);
+    assert_table(0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin_without_schema, end)
@@ -216,6 +241,7 @@ int main(void)
         TEST(a_schema_that_comes_while_the_table_begins_anew_follows_afterwards),
         TEST(rows_that_cannot_be_read_are_a_problem_and_hold_up_no_others),
         TEST(rows_that_have_expired_leave_with_the_rewrite),
+        TEST(a_schema_leaves_the_metadata_with_its_last_snapshot),
     };
 
     report_init(REPORT_ERROR, REPORT_TEXT, STDERR_FILENO);

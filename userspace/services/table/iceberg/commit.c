@@ -4,7 +4,11 @@
  * A commit writes anew only the manifests that lose a file or have new null counts, and small ones
  * that are at most twice as large as what it writes anyway. So a table has few small manifests, an
  * entry is rewritten only a few times until its manifest is half full, and full manifests are left
- * alone. The first schema gives all files a new null count, that of schema_error.
+ * alone.
+ *
+ * With a new schema, it writes all manifests anew, and names its own snapshot in all entries.
+ * ClickHouse takes a file's schema from that snapshot or from the manifest, and crashes if a struct
+ * has changed since. Told that the file has the current schema, it finds the columns by their ids.
  */
 #include "table/iceberg/iceberg_private.h"
 
@@ -19,6 +23,7 @@ struct commit {
     int64_t id, sequence;
     json_t *next; /* the new metadata */
     struct iceberg_layout layout;
+    bool has_new_schema;
     bool *is_dropped;            /* for each manifest of the table */
     struct iceberg_entry *entry; /* of the new manifests */
     size_t entries, entries_room;
@@ -40,15 +45,13 @@ static int add_entry(struct commit *k, enum iceberg_status status, const struct 
 {
     if (!ALLOC_GROW(k->entry, k->entries_room, k->entries + 1))
         return ICEBERG_NO_MEMORY(k->call);
-    k->entry[k->entries++] = (struct iceberg_entry){ status, *f };
+    k->entry[k->entries] = (struct iceberg_entry){ status, *f };
+    if (k->has_new_schema)
+        k->entry[k->entries].file.snapshot_id = k->id;
+    k->entries++;
     if (status != ICEBERG_EXISTING)
         count(status == ICEBERG_ADDED ? &k->added : &k->deleted, f);
     return 0;
-}
-
-static bool has_schema_error(const json_t *metadata)
-{
-    return iceberg_number(metadata, "last-column-id") > EVENT_COLUMN_ID_MAX;
 }
 
 /* Begins the new metadata, since the manifests depend on its schema. */
@@ -64,7 +67,8 @@ static int take_schema(struct commit *k)
         (l->schema = json_dumps(iceberg_schema(k->next), JSON_COMPACT)) == NULL)
         return ICEBERG_NO_MEMORY(k->call);
     l->schema_id = (int)iceberg_number(k->next, "current-schema-id");
-    l->has_schema_error = has_schema_error(k->next);
+    l->has_schema_error = iceberg_number(k->next, "last-column-id") > EVENT_COLUMN_ID_MAX;
+    k->has_new_schema = l->schema_id != iceberg_number(t->metadata, "current-schema-id");
     return 0;
 }
 
@@ -124,14 +128,13 @@ static int take_removed(struct commit *k)
 static int take_other_manifests(struct commit *k)
 {
     const struct iceberg *t = k->table;
-    const bool adds_column = k->layout.has_schema_error && !has_schema_error(t->metadata);
     int e = 0;
 
     for (size_t m = t->manifests; e == 0 && m-- > 0;) {
         const size_t live = iceberg_manifest_live(&t->manifest[m]);
         const bool is_small = live < ICEBERG_MANIFEST_ENTRIES_MAX / 2 && live <= 2 * k->entries;
 
-        if (!k->is_dropped[m] && (is_small || t->manifest[m].has_new_counts || adds_column))
+        if (!k->is_dropped[m] && (is_small || t->manifest[m].has_new_counts || k->has_new_schema))
             e = take_manifest(k, m, NULL);
     }
     return e;
