@@ -19,7 +19,7 @@ def by_id(rows: Any) -> dict[str, Any]:
 
 
 table = load_catalog("lake", uri=sys.argv[1]).load_table("sluice.events")
-result: dict[str, Any] = {"pyiceberg": by_id(table.scan().to_arrow()),
+result: dict[Any, Any] = {"pyiceberg": by_id(table.scan().to_arrow()),
                           "polars": by_id(polars.scan_iceberg(table).collect().to_arrow()),
                           "duckdb": by_id(table.scan().to_duckdb("events").sql("from events").to_arrow_table())}
 # Polars' own reader fails if a filter names a field that a file lacks, or has under another name.

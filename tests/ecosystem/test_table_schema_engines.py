@@ -1,5 +1,5 @@
-"""test_table_schema_engines.py - engines read the columns of schemas from the table, also from files that are older than
-a change, and get the values that Google's protobuf library reads."""
+"""test_table_schema_engines.py - engines read the columns of schemas from the table, also from files that are older
+than a change, and get the values that Google's protobuf library reads."""
 import json
 import os
 import pickle
@@ -96,10 +96,12 @@ def changes(node: Node) -> Iterator[tuple[str, dict[str, Any]]]:
     stored(node.port, [ev.Event(type=ev.BAR, source="s", id=b"bar", symbol="A", timestamp_ns=time.time_ns(),
                                 bar=ev.Bar(open=1, high=1, low=1, close=1, length_ns=10**9)).SerializeToString()])
     reached(node, "table")
-    bodies, files, reader = {}, set(), None
+    bodies: dict[str, bytes] = {}
+    files: set[bytes] = set()
     for n, (step, fields) in enumerate(STEPS.items(), 1):
         firm = Proto(FILE % (fields, fields))
-        reader = reader if step == "remove" else firm  # a removed field keeps its column
+        if step != "remove":  # a removed field keeps its column
+            reader = firm
         bodies[step] = execution(firm, n).SerializeToString()
         stored(node.port, [event(firm.register(node), bodies[step], step)])
         reached(node, "table")
@@ -123,13 +125,14 @@ def test_changes() -> None:
             answers = read(node, *conditions)
             expect_column(answers, "execution", wanted, step)
             for condition, ids in conditions.items():
-                expect_equal([answers[engine, condition] for engine in ENGINES[:2]], [ids, ids], step + ": " + condition)
+                expect_equal([answers[engine, condition] for engine in ENGINES[:2]], [ids, ids], f"{step}: {condition}")
         node.cli("schema", "delete", "execution", "--yes")
         for engine, rows in read(node).items():
             expect(all("execution" not in rows[step] and (rows[step]["body"] or rows[step]["body_base64"])
                        for step in STEPS), engine, "after the deletion")
         Proto('syntax = "proto3"; package firm; message Execution { bytes b = 1; }').register(node)
-        expect_column(read(node), "execution", {step: {"b": b"t%d" % n} for n, step in enumerate(STEPS, 1)}, "set again")
+        as_bytes = {step: {"b": b"t%d" % n} for n, step in enumerate(STEPS, 1)}
+        expect_column(read(node), "execution", as_bytes, "set again")
 
 
 @pytest.fixture(scope="module", name="changed")

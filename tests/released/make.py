@@ -27,6 +27,7 @@ No event in them expires, and they have no certificates, so they do not age.
     stripes        a node with encrypted packs and stubs of version 2, its bucket, its backup, and their key
     lost           a node that has accepted the loss of a pack, and its bucket
     table          bars, cancels, a long symbol and a deep book, some of them in a pack, and their Iceberg table
+    typed          a table with two schemas, of which one has a file with an unknown field
     audit          the tree, signed checkpoints and the trail after a prune, with an auditor's keys and proofs
     joining        three nodes with a replacement in their checkpoints, and the new node, which lacks the log
     editions       a node, and its bucket with two editions of an old day of the trail
@@ -648,6 +649,21 @@ def table(target: str) -> None:
     pack("table", home, expected, target)
 
 
+def typed(target: str) -> None:
+    home = os.path.join(WORK, "typed")
+    os.makedirs(os.path.join(home, "warehouse"))
+    with kept_node(home, 1, {"node.id": 1, "table.url": "/proc/self/cwd/warehouse", "table.delay_s_max": 1}) as node:
+        keep_events(node)
+        whole = schema_rig.execution(firm := schema_rig.Proto(), 1)
+        firm.register(node, "known")
+        schema_rig.Proto(schema_rig.FIRM.replace("optional uint32 trader = 11;", "")).register(node, "unknown")
+        with node.stream() as s:
+            s.batch([schema_rig.event(number, whole, str(number)) for number in (64, 65)])
+        node.cli("table", "status", "--wait")
+        expected = {**contents(node), "proto": schema_rig.FIRM}
+    pack("typed", home, expected, target)
+
+
 def audit(target: str) -> None:
     home = os.path.join(WORK, "audit")
     node = kept_node(home, 1, {"node.id": 1, "audit.sign_interval_s": 1})
@@ -1098,11 +1114,11 @@ def make(target: str, *parts: str) -> None:
     print("written by", version)
     target = os.path.abspath(target)
     os.makedirs(target, exist_ok=True)
-    for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
-                  editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
-                  requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups, skips, rollbacks,
-                  fixed, long_list, spilled, reopened, reopened_stream, heartbeats, joining, paused, protocol,
-                  dismissed, settled, loads, schemas, stripes, configuration):
+    for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, typed,
+                  audit, editions, saved, claims, three, regions, packed_regions, secret_regions, commands,
+                  cluster_commands, requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups,
+                  skips, rollbacks, fixed, long_list, spilled, reopened, reopened_stream, heartbeats, joining, paused,
+                  protocol, dismissed, settled, loads, schemas, stripes, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

@@ -1,5 +1,5 @@
-"""test_table_schemas.py - the table has a struct for each schema, follows its changes, and rewrites only the files whose
-rows change. Columns are found by their ids, as engines do."""
+"""test_table_schemas.py - the table has a struct for each schema, follows its changes, and rewrites only the files
+whose rows change. Columns are found by their ids, as engines do."""
 import os
 import pathlib
 import time
@@ -12,7 +12,7 @@ from schema_rig import Proto, event
 from sluice_cluster import Cluster
 from sluice_node import WORK, Node, ev, expect, expect_equal, stored, wait_until
 
-CALM = {**table_rig.EAGER, "table__compact_after_s": 3600}
+CALM: dict[str, Any] = {**table_rig.EAGER, "table__compact_after_s": 3600}
 FIRST = "string account = 1; int32 qty = 2; Side side = 3;"
 
 
@@ -70,8 +70,8 @@ def test_earlier_events() -> None:
     with node_with_table("earlier") as node:
         node.set("type.execution", "64")
         node.set("type.order", "65")
-        stored(node.port, [event(64, firm["firm.Execution"](account="A", qty=5), "fits"), event(64, b"\x0a\x01\xff", "bad"),
-                           event(65, b"{}", "order"),
+        stored(node.port, [event(64, firm["firm.Execution"](account="A", qty=5), "fits"),
+                           event(64, b"\x0a\x01\xff", "bad"), event(65, b"{}", "order"),
                            ev.Event(type=ev.TRADE, source="s", id=b"trade", symbol="A", timestamp_ns=time.time_ns(),
                                     trade=ev.Trade(price=1, size=1)).SerializeToString()])
         plain = Look(node)
@@ -81,7 +81,8 @@ def test_earlier_events() -> None:
         typed = Look(node)
         expect_equal(list(typed.columns), [*plain.columns, "schema_error", "execution"], "the columns")
         expect_equal((typed.values, typed.errors, typed.rewritten(plain)),
-                     ({"fits": ("A", 5, "NONE")}, {"bad": "execution.account is not UTF-8"}, ["bad", "fits"]), "the rows")
+                     ({"fits": ("A", 5, "NONE")}, {"bad": "execution.account is not UTF-8"}, ["bad", "fits"]),
+                     "the rows")
         node.cli("schema", "delete", "execution", "--yes")
         deleted = Look(node)
         expect_equal((list(deleted.columns), deleted.errors), ([*plain.columns, "schema_error"], {}), "the deletion")
@@ -159,5 +160,6 @@ def test_failover() -> None:
     wait_until(lambda: all(node.answers() for node in two), "the second region answers")
     two[0].insist("cluster", "failover", "--to", "2", "--yes")
     send(cluster.leader(), new.register(cluster.leader()), "late", new, lot=3)
-    expect_equal(Look(cluster.leader()).values, {"early": ("", 0, "NONE", None), "late": ("", 0, "NONE", 3)}, "the values")
+    expect_equal(Look(cluster.leader()).values, {"early": ("", 0, "NONE", None), "late": ("", 0, "NONE", 3)},
+                 "the values")
     cluster.stop()

@@ -528,6 +528,34 @@ def test_table(commit):
         rows = [r for of_file in table_rig.files(os.path.dirname(data)).values() for r in of_file]
     expect_equal(sorted((r["type"], r["size"] or 0) for r in rows if r["trade_id"] in ("a", "c") or r["cancels"]),
                  sorted([("trade", 1), ("_amended", 4), ("_amendment", 0)] * 2), "the trades after the finish")
+    firm = schema_rig.Proto()
+    stored(node.port, [schema_rig.event(firm.register(node), schema_rig.execution(firm, 1), "typed")], host=node.host)
+    reached(node, "table")
+    with contextlib.chdir(home):
+        table_rig.expect_null_counts(os.path.dirname(data))
+        columns = table_rig.schema(table_rig.metadata(os.path.dirname(data)))["fields"]
+    expect_equal([c["name"] for c in columns[-2:]], ["schema_error", "execution"], "the columns of a first schema")
+
+
+@released("typed.tar.xz")
+def test_typed_table(commit: str) -> None:
+    """the writer knows the table's schemas, and which file has an unknown field"""
+    def files() -> dict[str, tuple[str, int | None]]:
+        reached(node, "table")
+        with contextlib.chdir(home):
+            found = table_rig.files(os.path.join(home, "warehouse", "events"))
+        return {row["type"]: (path, row[row["type"]].get("trader")) for path, (row,) in found.items()}
+
+    home, expected = unpacked(commit, "typed")
+    written = set(os.listdir(os.path.join(home, "warehouse", "events", "data")))
+    with kept_node(home, 1) as node:
+        holds(node, expected)
+        before = files()
+        expect_equal({os.path.basename(path) for path, _ in before.values()}, written, "the files")
+        for name in before:
+            schema_rig.Proto(expected["proto"].replace("= 12;", "= 12; optional bool more = 13;")).register(node, name)
+        after = files()
+        expect_equal((after["known"], before["unknown"][1], after["unknown"][1]), (before["known"], None, 1), "rows")
 
 
 @released("audit.tar.xz")

@@ -70,10 +70,11 @@ def schema(table: dict[str, Any]) -> dict[str, Any]:
 
 
 def expect_null_counts(location: str) -> None:
-    """Waits until each file has a null count for every column but the structs, and compares the counts with its rows."""
+    """Waits until each file has a null count for every column but the structs, and compares it with the rows."""
     columns = {c["id"]: c["name"] for c in schema(metadata(location))["fields"]
                if isinstance(c["type"], str) or c["type"]["type"] != "struct"}
-    wait_until(lambda: all({c["key"] for c in f["null_value_counts"]} >= columns.keys() for f in entries(metadata(location))),
+    wait_until(lambda: all({c["key"] for c in f["null_value_counts"]} >= columns.keys()
+                           for f in entries(metadata(location))),
                "all columns have null counts")
     for f in entries(metadata(location)):
         rows = parquet_reader.read(from_directory(f["file_path"].decode())).rows()

@@ -134,7 +134,7 @@ static void take_number(struct avro_reader *r, void *ret, size_t bytes)
 /* --- manifests -------------------------------------------------------------------------------- */
 
 /* ClickHouse uses a column's bounds only if it knows that the column has no nulls. In a file that
- * lacks schema_error, that is null in all rows. A struct gets no count, because Polars fails on one. */
+ * lacks schema_error, that is null in all rows. A struct gets no count: Polars fails on one. */
 static void put_counts(struct buffer *w, const struct iceberg_layout *l,
                        const struct iceberg_file *f, bool of_nulls)
 {
