@@ -14,6 +14,7 @@
  * finder.c   looks for a better node while a reader's own node is stale
  * feed_report.c  the reports of a collector
  * types.c    names of event types
+ * custom.c   events of the users' own types
  *
  * A request is in the list, oldest first, from sluice_send() until its answer; or, while it waits
  * to be sent again, in a heap. Only the client's thread takes requests out, so it may read a
@@ -48,6 +49,7 @@
 #define CLIENT_CLUSTER_ID_BYTES 16u
 #define CLIENT_ID_PREFIX_BYTES  12u
 #define CLIENT_TYPES_MAX        64u /* those of Welcome.types */
+#define CLIENT_TYPES_FRESH_MS   1000u
 
 struct address {
     char host[CLIENT_HOST_BYTES_MAX];
@@ -81,7 +83,7 @@ struct request {
     uint64_t due_ns;
     unsigned retries;
     uint32_t durability;         /* of the events that were decided before; 0: none was */
-    struct sluice_outcome *kept; /* what was decided of it before, or NULL; 32 bytes an event */
+    struct sluice_outcome *kept; /* what was decided of it before, or NULL; 40 bytes an event */
     const uint8_t *frame;        /* in data: the header grows backwards from the events */
     uint8_t data[];
 };
@@ -188,8 +190,10 @@ struct sluice_client {
         cluster_id[CLIENT_CLUSTER_ID_BYTES]; /* as the server's last welcome said; 0: it did not */
     uint32_t types;                          /* that the server named there */
     sluice_v1_TypeName type[CLIENT_TYPES_MAX];
-    const char *format; /* format.h; NULL: no mapping is wanted */
-    uint32_t schema_of; /* format.h; 0: no schema is wanted */
+    _Atomic bool wants_types; /* a caller waits for the next welcome, so the connection is left */
+    uint64_t types_fresh_ns;  /* until then, a name that the last welcome lacks is unknown */
+    const char *format;       /* format.h; NULL: no mapping is wanted */
+    uint32_t schema_of;       /* format.h; 0: no schema is wanted */
     char *mapping;
     struct sluice_stats stats;
     _Atomic enum report_stage report_stage; /* only the thread ends REPORT_QUEUED */
@@ -257,6 +261,9 @@ int client_poll(struct sluice_client *c, int fd, short events, uint64_t deadline
 uint64_t client_deadline(int timeout_ms);
 /* One wait on `room`, with the mutex held. -ETIMEDOUT once the deadline has passed. */
 int client_wait(struct sluice_client *c, int timeout_ms, uint64_t deadline);
+
+/* types.c: the number of a type of the users', as sluice_send_custom() finds it; or an error. */
+int client_await_type(struct sluice_client *c, const char *name, int timeout_ms);
 
 /* feed_report.c. Between two frames: puts a queued report into `control`, or refuses it. Returns
  * false if there is none to send. */

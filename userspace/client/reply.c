@@ -163,6 +163,30 @@ static void tell_archived(struct sluice_client *c, const struct receipt *receipt
             (uintmax_t)e.archived);
 }
 
+/* Gives the outcomes their sentences. Returns the memory of those, or NULL. */
+static char *details_place(struct sluice_outcome *outcome, uint32_t events,
+                           const struct receipt *receipt, size_t frame_bytes)
+{
+    struct receipt_exception e;
+    struct receipt stored;
+    char *texts = NULL;
+
+    if (receipt->stored && frame_get_receipt(&stored, receipt->stored, receipt->stored_bytes) == 0)
+        receipt = &stored;
+    for (size_t at = 0, used = 0;
+         receipt->refused > 0 && receipt_next_exception(receipt, &at, &e);) {
+        if (e.detail_bytes == 0 || e.position >= events || outcome[e.position].reason != e.reason)
+            continue;
+        texts = texts ?: calloc(1, frame_bytes); /* a tag's byte makes room for each NUL */
+        if (!texts)
+            return NULL;
+        outcome[e.position].detail = memcpy(texts + used, e.detail, e.detail_bytes);
+        utf8_make_plain(texts + used);
+        used += e.detail_bytes + 1;
+    }
+    return texts;
+}
+
 static int receipt_take(struct sluice_client *c, const struct frame *f)
 {
     struct receipt receipt;
@@ -212,7 +236,10 @@ static int receipt_take(struct sluice_client *c, const struct frame *f)
     c->connection.useful = true;
     ids_report(r, c->outcome);
     tell_archived(c, &receipt);
+    char *details = details_place(c->outcome, r->events, &receipt, f->body_bytes);
+
     client_complete(c, r, &out);
+    free(details);
     c->connection.answered_ns = clock_monotonic_ns(); /* after the callback: its time is ours */
     return 0;
 }
@@ -245,6 +272,9 @@ static int welcome_take(struct sluice_client *c, const struct frame *f)
         c->mapping = strdup(welcome.schema);
     c->types = welcome.types_count;
     memcpy(c->type, welcome.types, sizeof(c->type));
+    if (c->wants_types)
+        c->types_fresh_ns = clock_monotonic_ns() + CLIENT_TYPES_FRESH_MS * NS_PER_MS;
+    c->wants_types = false;
     pthread_cond_broadcast(&c->room); /* a caller may wait with a batch that is too large now */
     pthread_mutex_unlock(&c->mutex);
     c->connection.freshness = welcome.freshness;

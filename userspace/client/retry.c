@@ -7,7 +7,7 @@
  * them may have been stored.
  *
  * Thread:  the client's.
- * Memory:  32 bytes for each event of a batch that was decided in part, until it is answered.
+ * Memory:  40 bytes for each event of a batch that was decided in part, until it is answered.
  * Limits:  options.retry_ms_max, from when the batch was first sent.
  */
 #include "client/internal.h"
@@ -25,7 +25,7 @@
 #define STRAY_MS_MAX 1000u
 #define ALONE_MS_MAX 5000u
 
-_Static_assert(sizeof(struct sluice_outcome) == 32 || sizeof(void *) != 8, "as said above");
+_Static_assert(sizeof(struct sluice_outcome) == 40 || sizeof(void *) != 8, "as said above");
 
 static bool comes_again(const struct sluice_client *c, uint32_t reason)
 {

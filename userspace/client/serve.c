@@ -455,6 +455,10 @@ int serve_run(struct sluice_client *c)
     while (rc == 0) {
         bool waits;
 
+        if (c->wants_types && conn->leave_ns == 0) {
+            conn->leave_ns = clock_monotonic_ns() + c->options.receipt_timeout_ms * NS_PER_MS;
+            client_say(c, 0, "%s: connecting again to learn the name of a type", conn->peer);
+        }
         if (is_left(c))
             return -ECONNABORTED; /* serve_run() has reported it */
         client_resume(c, clock_monotonic_ns());

@@ -88,6 +88,8 @@ struct sluice_outcome {
                         * it is in the log there, and the other region has not confirmed it yet */
     const uint8_t *id; /* the id that was assigned, or NULL; valid during the callback */
     size_t id_bytes;
+    const char *detail; /* BODY_INVALID: a sentence that names the field, or NULL if the receipt had
+                         * no room for it; valid during the callback */
 };
 
 struct sluice_receipt {
@@ -172,6 +174,22 @@ int sluice_open(struct sluice_client **ret, const struct sluice_options *options
  * client is being closed; -EACCES, -EPROTO: see above. The callback may run before this returns. */
 int sluice_send(struct sluice_client *c, const void *const *event, const size_t *event_bytes,
                 size_t n, void *user, int timeout_ms, uint64_t *ret_request);
+
+/* An event of one of your own types (docs/send/own-messages.md). */
+struct sluice_custom {
+    const char *source, *id;
+    const char *symbol; /* may be NULL */
+    uint64_t timestamp_ns;
+    const void *body; /* your serialized message */
+    size_t body_bytes;
+};
+
+/* As sluice_send(), for n events of the type with this name. The call first waits, also at most
+ * timeout_ms, until a server has named the type. For a name that is new to it, the client connects
+ * again, at most once a second. -ENOENT: the cluster has no type of your own with this name. */
+int sluice_send_custom(struct sluice_client *c, const char *type, const struct sluice_custom *event,
+                       size_t n, void *user, int timeout_ms, uint64_t *ret_request)
+    SLUICE_SYMBOL(sluice_send_custom);
 
 /* Waits until all requests have been answered and their callbacks have returned. Returns 0,
  * -ETIMEDOUT, -ECANCELED (the client is being closed), or -EDEADLK when called from a callback. */

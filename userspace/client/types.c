@@ -17,6 +17,38 @@ _Static_assert(sizeof(((sluice_v1_Welcome *)0)->types) ==
                    CLIENT_TYPES_MAX * sizeof(sluice_v1_TypeName),
                "kept as they came");
 
+/* With the mutex held. Returns the number of a type of the users', or 0. */
+static int own_type(const struct sluice_client *c, const char *name)
+{
+    for (uint32_t i = 0; i < c->types; i++)
+        if (c->type[i].type <= EVENT_TYPE_MAX && strcasecmp(c->type[i].name, name) == 0)
+            return (int)c->type[i].type;
+    return 0;
+}
+
+int client_await_type(struct sluice_client *c, const char *name, int timeout_ms)
+{
+    const uint64_t deadline = client_deadline(timeout_ms), now_ns = clock_monotonic_ns();
+    int rc;
+
+    pthread_mutex_lock(&c->mutex);
+    while ((rc = own_type(c, name)) == 0) {
+        rc = c->closing || c->is_finishing ? -ECANCELED : c->failed;
+        if (rc == 0 && now_ns < c->types_fresh_ns)
+            rc = -ENOENT;
+        if (rc < 0)
+            break;
+        c->wants_types = true;
+        client_wake(c);
+        if (client_wait(c, timeout_ms, deadline) < 0) {
+            rc = -EAGAIN;
+            break;
+        }
+    }
+    pthread_mutex_unlock(&c->mutex);
+    return rc;
+}
+
 int sluice_type(struct sluice_client *c, const char *name)
 {
     static const char *const built_in[] = { [sluice_v1_EventType_TRADE] = "trade",
@@ -33,9 +65,7 @@ int sluice_type(struct sluice_client *c, const char *name)
     rc = c->stats.connects > 0 ? -ENOENT : -ENOTCONN;
     if (rc == -ENOENT && strcasecmp(name, "bar") == 0) /* unless a user's type has that name */
         rc = sluice_v1_EventType_BAR;
-    for (uint32_t i = 0; i < c->types; i++)
-        if (c->type[i].type <= EVENT_TYPE_MAX && strcasecmp(c->type[i].name, name) == 0)
-            rc = (int)c->type[i].type;
+    rc = own_type(c, name) ?: rc;
     pthread_mutex_unlock(&c->mutex);
     return rc;
 }

@@ -40,6 +40,20 @@ test('concurrent sends share a batch, and a failure that the program has seen is
   await assert.rejects(producer.send(trade('d')), { name: 'ClosedError' });
 });
 
+test('a new name of a type costs one connection and keeps the order, and an unknown name fails alone', async (t) => {
+  const { node, peer, producer, warnings, send } = await start(t);
+  const own = (typeName, id) => producer.send({ type: 'custom', typeName, source: 's', id, body: 'x'.repeat(200) });
+  const [, , unknown] = [send('a'), own('fill', 'b'), own('nothing', 'c'), send('d')];
+  await accepts(peer, 'a');
+  const next = await node.accept({ types: [{ type: 70, name: 'fill' }] });
+  const batch = await next.batch();
+  assert.deepEqual([batch.ids, batch.events.map((event) => pb.Event.decode(event).type)], ['bd', [70, 1]]);
+  batch.answer();
+  for (const failed of [unknown, own('nothing', 'e')]) await assert.rejects(failed, { name: 'DataError' });
+  await producer.close();
+  assert.deepEqual(warnings, []);
+});
+
 test('a program that never awaits has a bounded queue, a warning, and a failed close', async (t) => {
   const { advance, peer, producer, warnings, send } = await start(t, { windowEvents: 2 });
   send('x'.repeat(500));

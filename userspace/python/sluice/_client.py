@@ -119,7 +119,7 @@ class Client:
         """Stores rows as events, and returns when each has its receipt.
 
         data            A dict, an Event, the bytes of a serialized event, a pandas or Polars DataFrame, Arrow data, the
-                        path of a Parquet file, or an iterable of these.
+                        path of a Parquet file, or an iterable of these. A row's `body` may be a protobuf message.
         source, symbol, type
                         The values for rows that have none. With symbol="", trades and the like may lack theirs.
         time_zone       The zone of times that have none.
@@ -134,7 +134,8 @@ class Client:
                         any row is sent.
         generation      Appends ~N to every id, so that corrected rows go in whole after `sluice withdraw`.
         """
-        rules = send_rules(data, source, symbol, type, time_zone, rename, other_columns, ids, durability, generation)
+        rules = send_rules(self._cluster, data, source, symbol, type, time_zone, rename, other_columns, ids,
+                           durability, generation)
         with Progress("sent", self._progress, length(data)) as progress:
             sender = Sender(self._cluster, self._pool.get(history), history, DURABILITIES[durability], progress)
             try:
@@ -160,7 +161,8 @@ class Client:
 
         A plain iterator runs in the event loop, so it must not block. Rows of a cancelled call may be stored.
         """
-        rules = send_rules(data, source, symbol, type, time_zone, rename, other_columns, ids, durability, generation)
+        rules = send_rules(self._cluster, data, source, symbol, type, time_zone, rename, other_columns, ids,
+                           durability, generation)
         key = asyncio.get_running_loop(), history, durability
         if key not in self._couriers:
             for other in list(self._couriers):
@@ -181,7 +183,8 @@ class Client:
         """
         if not 1 <= window:
             raise RequestError("window must be at least 1")
-        rules = send_rules(None, source, symbol, type, time_zone, rename, other_columns, ids, durability, generation)
+        rules = send_rules(self._cluster, None, source, symbol, type, time_zone, rename, other_columns, ids,
+                           durability, generation)
         return Producer(Outbox(self._cluster, rules, history, DURABILITIES[durability], window), check)
 
     def subscribe(self, name: str | None = None, where: Pattern = None, *, start: Time = None,
@@ -304,9 +307,9 @@ class Client:
                       times)
 
 
-def send_rules(data: object, source: str | None, symbol: str | None, type: str | None, time_zone: str | None,
-               rename: Mapping[str, str] | None, other_columns: str, ids: str, durability: Durability,
-               generation: int | None) -> Rules:
+def send_rules(cluster: Cluster, data: object, source: str | None, symbol: str | None, type: str | None,
+               time_zone: str | None, rename: Mapping[str, str] | None, other_columns: str, ids: str,
+               durability: Durability, generation: int | None) -> Rules:
     for given, choices in ((other_columns, ("refuse", "skip", "keep")), (ids, ("content", "random")),
                            ("quorum" if durability is None else durability, ("quorum", "region"))):
         if given not in choices:
@@ -316,7 +319,8 @@ def send_rules(data: object, source: str | None, symbol: str | None, type: str |
     zone = values.zone_of_rows(str(time_zone)) if time_zone else None
     defaults = {name: value for name, value in (("source", source), ("symbol", symbol), ("type", type)) if value}
     return Rules(defaults, rename or {}, other_columns, zone, ids == "random", is_table(data), symbol != "",
-                 id_suffix=f"~{generation}".encode() if generation else b"", skips_placeholders=data is not None)
+                 id_suffix=f"~{generation}".encode() if generation else b"", skips_placeholders=data is not None,
+                 fresh_types=cluster.fresh_types)
 
 
 def check_text(what: str, text: str, bytes_max: int) -> str:

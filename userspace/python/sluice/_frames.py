@@ -392,8 +392,15 @@ def text_or_none(cell: Any) -> str | None:
     return None if values.is_missing(cell) else cell.decode(errors="replace") if isinstance(cell, bytes) else str(cell)
 
 
+def presence(column: Array) -> Array:
+    """Objects that are True where the column has a value. Such a row is left to _rows.py."""
+    is_valid = [cell is not None for cell in column] if isinstance(column, np.ndarray) else column.is_valid()
+    return np.where(is_valid, True, np.array(None))
+
+
 def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
     check_zone_applies(given, rules)
+    given = {name: presence(column) if name.startswith(rows.DECODED) else column for name, column in given.items()}
     objects = {name: column for name, column in given.items() if isinstance(column, np.ndarray)}
     arrays = {name: plain(column, name, rules) for name, column in given.items() if name not in objects}
     columns = Columns(arrays, len(given["time_ns"]), rules)

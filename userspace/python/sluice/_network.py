@@ -40,6 +40,7 @@ ERRORS: dict[int, type[Error]] = {
 UNAUTHENTICATED = 5
 TOKEN_EXPIRED = 21  # a new connection may have a new token, so this is final only as the answer to a hello
 REFUSALS = (AccessError, TLSError)  # of credentials
+TYPES_FRESH_S = 1.0  # an unknown type makes the client ask a node at most so often
 REUSE_S = 10.0  # a connection is kept no longer, so that it learns of new types and tokens
 
 
@@ -205,6 +206,19 @@ class Cluster:
         self.is_refusal_logged = False  # since the last welcome
         self.written = (0, 0)  # the epoch and index of the latest record with a receipt
         self.timeouts: dict[Address, tuple[int, float]] = {}  # of recent connects: their count, and the last one's time
+        self.asked_types: tuple[float, dict[str, int]] = -TYPES_FRESH_S, {}  # when, and the answer
+
+    def fresh_types(self, may_wait: bool) -> dict[str, int]:
+        """The users' types as a node has them now, because only a new connection is told. Empty in an outage."""
+        if not 0 <= time.monotonic() - self.asked_types[0] < TYPES_FRESH_S:
+            if not may_wait:
+                raise BlockingIOError
+            types = {}
+            with contextlib.suppress(OSError, Error):
+                with contextlib.closing(self.events.first(lambda at: Connection(self, at))) as greeted:
+                    types = greeted.type_numbers()
+            self.asked_types = time.monotonic(), types
+        return self.asked_types[1]
 
     def note_refusal(self, error: Error, history: bool = False, reads: bool = False) -> None:
         """Raises the error, unless it is to be retried. A right that the client has never had is not worth a wait."""

@@ -27,7 +27,7 @@ from ._input import is_event
 from ._log import SENDER, log, say, say_if_swallowed
 from ._network import RETRY_S, WARN_EVERY_S, Cluster, Connection
 from ._progress import Progress
-from ._rows import Rules, chunk_of, encode_event
+from ._rows import Rules, chunk_of, encode_event, encode_in_loop
 from ._send import Batch, Sender, span
 from ._send_async import TURN_ROWS, WINDOW_BYTES
 from ._shapes import Parts
@@ -290,7 +290,7 @@ class Producer:
         outbox = self._outbox
         if not outbox.has_types:
             await self.__aenter__()
-        row = outbox.add(event, 0, 2)  # the second window is for the events of waiting and cancelled calls
+        row = await encode_in_loop(outbox.add, event, 0, 2)  # the second window is for waiting and cancelled calls
         if not outbox.has_room():
             await outbox.wait_async(outbox.has_room)
         elif row % TURN_ROWS == 0:

@@ -2,8 +2,10 @@
 
 All rules for rows are here. _frames.py and _shapes.py are faster ways for usual rows, which must give the same bytes.
 """
+import asyncio
 import base64
 import contextlib
+import contextvars
 import dataclasses
 import functools
 import hashlib
@@ -13,7 +15,7 @@ import secrets
 import warnings
 from collections.abc import Callable, Iterable, Mapping
 from datetime import tzinfo
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from . import _protobuf as pb, _values as values
 from ._errors import DataError, Refusal
@@ -21,10 +23,14 @@ from ._event import CUSTOM, DETAILS, KINDS, OTHER, TYPE_NAMES, Detail, Event, Le
 from ._hidden import BAR_HEAD, HiddenBars
 from ._shapes import Encoder, Parts, compile_shape, decline
 
+T = TypeVar("T")
+MAY_WAIT = contextvars.ContextVar("may_wait", default=True)  # for a node, while a row is encoded
 ATTRIBUTE = "attributes."
 # Before the name of an attribute that does not count for an id. Release 0.3 dropped these columns, and a row that it
 # has stored must not get a second id.
 APART = "apart."
+# Before the name of a column that a query has decoded from a body. Only a node has the schema to encode it again.
+DECODED = "decoded."
 # Sluice adds these to a stored event, so they are not sent with its copy. In other rows they are unknown columns.
 ADDED = ("receive_time receive_time_ns record_time record_time_ns latency_ms session node region id_assigned risk "
          "quote_time quote_time_ns log_position").split()
@@ -97,6 +103,7 @@ class Rules:
     id_suffix: bytes = b""  # of the generation
     hidden: HiddenBars | None = None
     skips_placeholders: bool = True
+    fresh_types: Callable[[bool], Mapping[str, int]] = lambda may_wait: {}  # as Cluster.fresh_types()
 
     def __post_init__(self) -> None:
         self.salt = secrets.token_bytes(16) if self.random_ids else b""
@@ -110,6 +117,12 @@ class Rules:
 
     def set_own_types(self, types: Mapping[str, int]) -> None:
         self.own_types, self.encoders = types, {}
+
+    def is_own_type(self, name: str) -> bool:
+        """Asks a node about a name that is new, because the type may have been named after the connect."""
+        if name not in self.own_types and name in (types := self.fresh_types(MAY_WAIT.get())):
+            self.set_own_types(types)
+        return name in self.own_types
 
     def add_encoder(self, shape: tuple[Any, ...]) -> Encoder:
         encoder: Encoder = decline
@@ -150,6 +163,11 @@ class Rules:
         members = [name if name.startswith(ATTRIBUTE) else SPELLINGS.get(plain_name(name)) for name in names]
         are_copies = is_copy(members)
         for at, (column, name, member) in enumerate(zip(columns, names, members)):
+            if member is None and are_copies and name == "schema_error":
+                continue
+            if member is None and (are_copies or self.other_columns != "keep"):
+                if name in self.own_types or ((are_copies or "." in name) and self.is_own_type(name.split(".")[0])):
+                    member = DECODED + name
             if member is None or (member in ADDED and not are_copies):
                 if member is None and column not in self.rename:
                     unused.append(column)
@@ -195,6 +213,18 @@ class Rules:
                 self.recent, self.older = {}, recent
                 recent, older = self.recent, self.older
         return out
+
+
+async def encode_in_loop(encoder: Callable[..., T], *arguments: Any) -> T:
+    """Calls a function that encodes rows. If that has to ask a node for a type, it is called again in a thread."""
+    token = MAY_WAIT.set(False)
+    try:
+        return encoder(*arguments)
+    except BlockingIOError:
+        pass
+    finally:
+        MAY_WAIT.reset(token)
+    return await asyncio.to_thread(encoder, *arguments)
 
 
 def read(row: Mapping[str, Any], name: str, reader: Callable[..., Any], *more: Any) -> Any:
@@ -342,7 +372,7 @@ def plain_field(value: Any, field: int, kind: str | None, zone: tzinfo | None) -
         return pb.fixed(field, values.nanoseconds(value, zone))
     if kind in NUMBERS:
         return pb.number(field, NUMBERS[kind](value))
-    return pb.text(field, value if kind == "bytes" and isinstance(value, bytes) else values.text(value))
+    return pb.text(field, values.body(value) if kind == "bytes" else values.text(value))
 
 
 def type_number(name: str, own_types: Mapping[str, int]) -> int:
@@ -372,9 +402,15 @@ def encode(given: Mapping[str, Any], rules: Rules) -> Encoded | Skipped:
     type_name, is_whole = read(row, "type", values.text).decode(), read(row, "extra_is_whole", values.flag)
     number = type_number(type_name, rules.own_types)
     if number == OTHER and not is_whole:
-        raise ValueError(f"the type {type_name!r} is not known")
+        if not rules.is_own_type(type_name.lower()):
+            raise ValueError(f"the type {type_name!r} is not known; `sluice schema set` registers a type of your own")
+        number = rules.own_types[type_name.lower()]
     kind = TYPE_NAMES.get(number, "")
     detail = DETAILS.get(kind, CUSTOM)
+    decoded = [name.removeprefix(DECODED) for name in row if name.startswith(DECODED)]
+    if decoded and not (rules.other_columns == "skip" and (kind or "body" in row)):
+        raise ValueError(f"{decoded[0]} is a field of a message, and cannot be sent as a column: put the whole message "
+                         "into the column body, and drop the columns of its fields")
     foreign = row.keys() & DETAIL_MEMBERS - set(detail.names)
     if foreign and "ingestion_id" not in row:  # a copy of a trade may come with its quote
         raise ValueError(f"a {type_name} has no {min(foreign)}")

@@ -57,6 +57,7 @@ REASONS = {
     25: ("SOURCE_NOT_PERMITTED", "this sender may not write to this source"),
     27: ("EXTRA_INVALID", "extra or envelope is not a valid JSON object"),
     31: ("WITHDRAWN", "the event with this source and id is withdrawn; send the corrected rows with a new generation"),
+    32: ("BODY_INVALID", "the body does not fit the schema of its type"),
 }
 
 
@@ -187,6 +188,7 @@ class Tally:
             for refusal in chunk.invalid:
                 trial.refuse(*refusal)
 
+        rules.rewind()  # encode_in_loop() may have begun this call before
         given = checked_chunks(items, rules, on_chunk)
         if check and trial.result.refused:
             raise trial.refused_error(rules, sum(valid))
@@ -333,13 +335,15 @@ class Pipeline(abc.ABC):
             self.waiting.extendleft(Batch(batch.rows[part], batch.events[part], batch.is_repeated)
                                     for part in (slice(half, None), slice(half)))
             return
+        details = {exception.get(1, 0): exception.get(5, b"").decode(errors="replace") for exception in exceptions}
         for at, reason in sorted(reasons.items()):
             if reason in PASSING:
                 again.rows.append(batch.rows[at])
                 again.events.append(batch.events[at])
                 self.trouble = PASSING[reason]
             else:
-                self.refuse(batch.rows[at], *REASONS.get(reason, (f"REASON_{reason}", "the node refuses the event")))
+                name, message = REASONS.get(reason, (f"REASON_{reason}", "the node refuses the event"))
+                self.refuse(batch.rows[at], name, details.get(at) or message)
         if again.rows:
             self.waiting.append(again)
         if len(again.rows) < len(batch.rows):

@@ -21,7 +21,7 @@ from ._guard import Guard
 from ._input import Piece, chunks, is_at_hand, is_event, is_iterator, is_stream, items_of
 from ._log import SENDER
 from ._network import REUSE_S, Cluster, Pool
-from ._rows import Chunk, Rules, chunk_of, encode_event, source_of
+from ._rows import Chunk, Rules, chunk_of, encode_event, encode_in_loop, source_of
 from ._send import DUPLICATE, WINDOW_ROWS, Batch, Pipeline, Tally
 
 WINDOW_BYTES = 16 << 20  # without a result; each call may exceed this and WINDOW_ROWS by one event or table slice
@@ -265,7 +265,7 @@ class Call(Tally):
     async def check(self, items: list[Any], check: bool) -> None:
         """A short list of events needs no thread, so that the rows of concurrent calls keep their order."""
         if len(items) <= TURN_ROWS and all(map(is_event, items)):
-            self.judged(items, self.rules, check)
+            await encode_in_loop(self.judged, items, self.rules, check)
         else:
             await asyncio.to_thread(self.judged, items, self.rules, check)
         self.rules.rewind()
@@ -293,7 +293,7 @@ class Call(Tally):
 
     async def take(self, item: Any) -> None:
         if is_event(item):
-            chunk = chunk_of([encode_event(item, self.rules)], self.taken, self.rules)
+            chunk = chunk_of([await encode_in_loop(encode_event, item, self.rules)], self.taken, self.rules)
             if chunk.rows and self in self.courier.queue:
                 self.courier.append(Row(self, self.taken, chunk.events[0]))
                 self.taken += 1

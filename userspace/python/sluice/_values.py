@@ -117,6 +117,19 @@ def text(value: Any) -> bytes:
     return (value if isinstance(value, str) else str(value)).encode()
 
 
+def body(value: Any) -> bytes:
+    """A protobuf message is written with sorted maps, so that another process sends the same bytes."""
+    if not hasattr(value, "SerializeToString"):
+        return value if isinstance(value, bytes) else text(value)
+    try:
+        try:
+            return bytes(value.SerializeToString(deterministic=True))
+        except TypeError:  # the class is not from Google's library
+            return bytes(value.SerializeToString())
+    except Exception as e:  # each library has its own errors
+        raise ValueError(f"the message cannot be serialized: {e}") from None
+
+
 def symbol(value: Any) -> bytes:
     """Spreadsheets write symbols of digits as ="000001", '600000 or 7203.0."""
     written = text(value)

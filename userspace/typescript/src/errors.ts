@@ -35,9 +35,12 @@ export class DataError extends SluiceError {
 export class RefusedError extends SluiceError {
   override name = 'RefusedError';
 
-  /** @param reason The node's reason, such as `ID_CONFLICT`. */
-  constructor(readonly reason: string) {
-    super(`the node refused the event: ${reason}`);
+  /**
+   * @param reason The node's reason, such as `ID_CONFLICT`.
+   * @param detail For `BODY_INVALID`: the node's sentence, which names the field. It may be empty.
+   */
+  constructor(readonly reason: string, readonly detail = '') {
+    super(`the node refused the event: ${reason}${detail && `: ${detail}`}`);
   }
 }
 

@@ -32,6 +32,13 @@ class ValuesTest {
     }
 
     @Test
+    void anEventWithOnlyTheNameOfItsTypeHasNoBytes() {
+        CustomEvent fill = CustomEvent.builder("fill", "feed", "").id("1").time(Instant.ofEpochSecond(1)).build();
+        assertThrows(DataException.class, fill::toByteArray);
+        assertFalse(fill.equals(CustomEvent.builder("order", "feed", "").id("1").time(fill.time()).build()));
+    }
+
+    @Test
     void decimalsAreNeverRounded() {
         for (String price : List.of("1E-19", "9223372036854775808", "1E+999999999", "1E-999999999")) {
             assertThrows(DataException.class, trade.price(new BigDecimal(price))::build, price);

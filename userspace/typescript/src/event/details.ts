@@ -2,7 +2,7 @@
 import { isRecord } from '../options.js';
 import { pb } from '../protobuf.js';
 import { commonScale, parseDecimal, priceUnits, sizeUnits } from './decimal.js';
-import type { Bar, Cancel, Custom, InputValues, Level, OrderBook, Quote, Trade } from './types.js';
+import type { Bar, BodyInput, Cancel, Custom, InputValues, Level, OrderBook, Quote, Trade } from './types.js';
 import { bytes, checkFields, flag, invalid, text, time, uint32, uint64 } from './values.js';
 
 const LEVEL_FIELDS = new Set<keyof Level>(['price', 'size', 'orders']);
@@ -116,5 +116,11 @@ export function barMessage(bar: Bar<InputValues>): pb.IBar {
 
 export function customMessage({ schema, body }: Custom<InputValues>): pb.ICustom | undefined {
   if (schema == null && body == null) return undefined;
-  return { schema: text(schema, 'schema'), body: bytes(body ?? '', 'body') };
+  return { schema: text(schema, 'schema'), body: bytes(serialized(body ?? ''), 'body') };
+}
+
+function serialized(body: BodyInput): unknown {
+  if (typeof body !== 'object') return body;
+  if ('serializeBinary' in body) return body.serializeBinary();
+  return 'finish' in body ? body.finish() : body;
 }

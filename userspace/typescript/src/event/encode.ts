@@ -5,7 +5,7 @@ import { DataError } from '../errors.js';
 import { pb } from '../protobuf.js';
 import { barMessage, bookMessage, customMessage, quoteMessage, tradeMessage } from './details.js';
 import { checkEventFields } from './fields.js';
-import type { SlabWriter, Span } from './slab.js';
+import { eventBytes, type SlabWriter, type Span } from './slab.js';
 import type { EventInput } from './types.js';
 import * as values from './values.js';
 
@@ -15,7 +15,12 @@ export type TypeNames = ReadonlyMap<number, string>;
 export interface Encoded {
   id: string;
   span: Span;
+  /** The name of the event's type, if its number is not known yet. `setType` must then complete the bytes. */
+  lacksType: string | undefined;
 }
+
+/** For a sender that has no connection, and so never learns a name. */
+export const NO_TYPE_NAMES: TypeNames = new Map();
 
 const ID_TAG = 3 << 3 | 2;
 
@@ -26,20 +31,30 @@ export const MARKET_TYPES: TypeNames = new Map([
 
 /** Throws a DataError for an invalid event. The result shares no memory with the event. */
 export function encodeEvent(event: EventInput | Uint8Array, typeNames: TypeNames, slabs: SlabWriter): Encoded {
-  const id = ArrayBuffer.isView(event)
-    ? writeSerialized(values.bytes(event, 'a serialized event'), slabs)
-    : writeObject(event, typeNames, slabs);
-  return { id, span: slabs.end() };
+  if (ArrayBuffer.isView(event)) {
+    const id = writeSerialized(values.bytes(event, 'a serialized event'), slabs);
+    return { id, span: slabs.end(), lacksType: undefined };
+  }
+  checkEventFields(event);
+  const type = typeNumber(event, typeNames);
+  const lacksType = event.type === 'custom' && type === pb.EventType.OTHER ? event.typeName : undefined;
+  return { id: writeObject(event, type, slabs), span: slabs.end(), lacksType };
+}
+
+/** Returns false if no type has this name. The type is an event's first field, and its number takes one byte. */
+export function setType(event: Span, name: string, typeNames: TypeNames): boolean {
+  const type = findType(typeNames, name);
+  if (type !== undefined) eventBytes(event)[1] = type;
+  return type !== undefined;
 }
 
 /** Returns the id. All checks come before the first write. */
-function writeObject(event: EventInput, typeNames: TypeNames, slabs: SlabWriter): string {
-  checkEventFields(event);
+function writeObject(event: EventInput, type: number, slabs: SlabWriter): string {
   const given = event.id ?? randomUUID();
   const id = typeof given === 'string' ? given : values.formatId(values.bytes(given, 'id'));
   if (id === '') throw new DataError('id is empty; leave it out to get a random id');
   const parsedId = values.parseId(id);
-  const message = eventMessage(event, typeNames);
+  const message = eventMessage(event, type);
   // The generated code takes an id only as bytes, which would cost an allocation.
   const writer = pb.Event.encode(message, slabs.begin()).uint32(ID_TAG);
   if (typeof parsedId === 'string') writer.string(parsedId);
@@ -47,8 +62,7 @@ function writeObject(event: EventInput, typeNames: TypeNames, slabs: SlabWriter)
   return id;
 }
 
-function eventMessage(event: EventInput, typeNames: TypeNames): pb.IEvent {
-  const type = typeNumber(event, typeNames);
+function eventMessage(event: EventInput, type: number): pb.IEvent {
   return {
     type,
     source: values.text(event.source, 'source'),
@@ -76,8 +90,11 @@ function typeNumber(event: EventInput, typeNames: TypeNames): number {
     case 'custom': {
       const type = findType(typeNames, event.typeName) ?? Number(event.typeName);
       if (Number.isInteger(type) && type >= 64 && type <= 127) return type;
-      const known = [...typeNames.values()].join(', ') || 'none';
-      throw values.invalid('typeName', event.typeName, `'64' to '127', or a name known to this connection (${known})`);
+      // The type may have been named after the connect, so a placeholder waits for `setType`.
+      if (typeNames !== NO_TYPE_NAMES && Number.isNaN(type) && typeof event.typeName === 'string') {
+        return pb.EventType.OTHER;
+      }
+      throw values.invalid('typeName', event.typeName, "'64' to '127', or over TCP the name of your type");
     }
   }
 }

@@ -9,12 +9,18 @@ export type DecimalInput = string | number | bigint;
 /** A time to send: Unix time in nanoseconds, or a `Date`. */
 export type TimeInput = bigint | Date;
 
+/**
+ * A body to send: bytes, text, or your own protobuf message. That is the result of `Execution.encode(message)` with
+ * ts-proto and protobufjs, and the message itself with google-protobuf. protobuf-es's `toBinary` gives bytes.
+ */
+export type BodyInput = Uint8Array | string | { finish(): Uint8Array } | { serializeBinary(): Uint8Array };
+
 /** The types that `send` accepts for values. */
 export interface InputValues {
   decimal: DecimalInput;
   integer: bigint | number;
   time: TimeInput;
-  bytes: Uint8Array | string;
+  bytes: BodyInput;
 }
 
 /** The types of received values. Decimal text has its shortest form, such as `'187.5'`. */
@@ -109,7 +115,7 @@ export interface Bar<V extends InputValues = ExactValues> {
   currency?: string | undefined;
 }
 
-/** An event of a type that you have defined, for example with `sluice config set type.news 64`. */
+/** An event of a type that you have defined, for example with `sluice schema set`. */
 export interface Custom<V extends InputValues = ExactValues> {
   type: 'custom';
   /** The type's name, or its number as text: `'news'` or `'64'`. */

@@ -18,6 +18,7 @@ export class Link {
   #session: Session | undefined;
   #isRunning = false;
   #isPumpScheduled = false;
+  #wantsTypes = false;
   /** The failed connections and rounds since the last receipt, and the latest error. */
   #failures = 0;
   #error: unknown;
@@ -83,11 +84,12 @@ export class Link {
   async #use(connection: Connection): Promise<void> {
     connection.unref();
     this.typeNames = connection.typeNames;
-    this.#session = new Session(connection, this.outbox, this.clock, this.settings);
+    this.#session = new Session(connection, this.outbox, this.clock, this.settings, this.#wantsTypes);
     const reason = await this.#session.run();
     if (this.#session.hasProgressed) this.#failures = 0;
+    this.#wantsTypes = this.#session.wantsTypes;
     this.#session = undefined;
-    if (wasFrozen(connection)) {
+    if (this.#wantsTypes || wasFrozen(connection)) {
       this.#error = reason; // the node is not at fault
     } else {
       this.cluster.avoid(connection);

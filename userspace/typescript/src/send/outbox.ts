@@ -17,6 +17,7 @@ const SETTLED_KEPT_MIN = 1024;
 
 export interface Entry extends Span {
   readonly id: string;
+  lacksType: Encoded['lacksType'];
   readonly delivery: Delivery;
   readonly serial: number;
   readonly queuedMs: number;
@@ -50,10 +51,11 @@ export class Outbox {
     this.#onBusy = onBusy;
   }
 
-  add({ id, span: { slab, start, size } }: Encoded, queuedMs: number, signal: AbortSignal | undefined): Delivery {
+  add({ id, span, lacksType }: Encoded, queuedMs: number, signal: AbortSignal | undefined): Delivery {
+    const { slab, start, size } = span;
     const entry: Entry = {
       id, slab, start, size, queuedMs, delivery: new Delivery(), serial: ++this.#serial, state: 'queued',
-      mayBeStored: false, forgetSignal: undefined,
+      mayBeStored: false, forgetSignal: undefined, lacksType,
     };
     if (signal) this.#failOnAbort(entry, signal);
     if (this.#entries.length > 2 * this.events + SETTLED_KEPT_MIN) this.#compact();
@@ -110,7 +112,8 @@ export class Outbox {
     if (entry.state === 'settled') return;
     error.mayBeStored = entry.mayBeStored || isUnanswered;
     error.eventId = entry.id;
-    Object.defineProperty(error, 'event', { value: Buffer.from(eventBytes(entry)) }); // hidden from logs
+    // The bytes are hidden from logs. Without their type, they could not be sent again.
+    if (!entry.lacksType) Object.defineProperty(error, 'event', { value: Buffer.from(eventBytes(entry)) });
     entry.delivery.fail(error, this.unseen);
     this.#lastFailedSerial = Math.max(this.#lastFailedSerial, entry.serial);
     for (const flush of this.#flushes) if (entry.serial <= flush.lastSerial) flush.failures.add(error);

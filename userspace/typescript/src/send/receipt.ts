@@ -30,6 +30,11 @@ export function readReceipt(receipt: pb.IReceipt, events: readonly { id: string 
   });
 }
 
+/** The node's sentences about refused events, by their positions. */
+export function refusalDetails(receipt: pb.IReceipt): Map<number, string> {
+  return new Map((receipt.stored ?? receipt).exceptions?.map(({ position, detail }) => [position ?? 0, detail ?? '']));
+}
+
 /** A batch that is refused whole has one exception for all of its events. */
 function refusalOfBatch({ exceptions, refused }: pb.IReceipt, events: number): pb.Reason | undefined {
   const reason = exceptions?.length === 1 && refused === events ? exceptions[0]?.reason : undefined;

@@ -2,17 +2,22 @@
 //
 // After a transient refusal, the session waits for the back-off and for all batches in flight. It then sends one batch
 // at a time, from the oldest event on, until a batch needs no retry.
+//
+// Only a Welcome names types. At an event whose type it lacks, the session therefore ends after the batches in flight.
 import { DataError, RefusedError, type SluiceError } from '../errors.js';
+import { setType } from '../event/encode.js';
 import { eventBatch } from '../event/slab.js';
 import type { Connection } from '../net/connection.js';
 import { pb, toNumber } from '../protobuf.js';
 import { backoffMs, type Clock } from '../wait.js';
 import type { Entry, Outbox } from './outbox.js';
-import { type Outcome, readReceipt, reasonName, TRANSIENT } from './receipt.js';
+import { type Outcome, readReceipt, reasonName, refusalDetails, TRANSIENT } from './receipt.js';
 
 const FRAME_OVERHEAD_BYTES = 32;
 const PING_MS = 5000;
 const RECEIPT_MS_MAX = 40_000;
+/** An unknown type causes a new connection at most this often. */
+const TYPES_FRESH_MS = 1000;
 
 /** How long to stay at a node that gives only this refusal. Events with these refusals may be stored nevertheless. */
 const STRANDED_MS_MAX = new Map([[pb.Reason.NOT_LEADER, 1000], [pb.Reason.REGION_UNREACHABLE, 5000]]);
@@ -35,6 +40,8 @@ export class Session {
   hasProgressed = false;
   /** Why the session is retrying, if it is. */
   retryReason: pb.Reason | undefined;
+  /** The session has closed its connection to get the names of new types. */
+  wantsTypes = false;
 
   readonly #inFlight = new Map<number, Batch>();
   #eventsInFlight = 0;
@@ -49,13 +56,16 @@ export class Session {
   #refusedRequest = 0;
   #strandedSinceMs: number | undefined;
   #pingedMs = -Infinity;
+  readonly #typesFreshUntilMs: number;
 
   constructor(
     readonly connection: Connection,
     private readonly outbox: Outbox,
     private readonly clock: Clock,
     private readonly settings: SendSettings,
+    wereTypesWanted: boolean,
   ) {
+    this.#typesFreshUntilMs = wereTypesWanted ? clock.nowMs + TYPES_FRESH_MS : -Infinity;
     this.#epoch = toNumber(connection.welcome.epoch);
     this.#batchEventsMax = connection.welcome.batchEventsMax || 1024;
     this.#batchBytesMax = (connection.welcome.frameBytesMax || 65536) - FRAME_OVERHEAD_BYTES;
@@ -117,6 +127,17 @@ export class Session {
     while (batch.entries.length < eventsMax && batch.bytes < windowRoom) {
       const entry = this.outbox.oldestQueued();
       if (!entry) break;
+      if (entry.lacksType && !setType(entry, entry.lacksType, this.connection.typeNames)) {
+        if (entry.queuedMs < this.#typesFreshUntilMs) {
+          const problem = `the cluster has no type '${entry.lacksType}'; \`sluice schema set\` registers one`;
+          this.outbox.fail(entry, new DataError(problem));
+          continue;
+        }
+        this.wantsTypes = batch.entries.length === 0 && this.#inFlight.size === 0;
+        if (this.wantsTypes) this.connection.close('the client asks for new types');
+        break;
+      }
+      entry.lacksType = undefined;
       if (entry.size > this.#batchBytesMax) {
         const problem = `the event needs ${entry.size} bytes, but a frame holds only ${this.#batchBytesMax}`;
         this.outbox.fail(entry, new DataError(problem));
@@ -141,14 +162,14 @@ export class Session {
     this.#eventsInFlight -= batch.entries.length;
     this.#bytesInFlight -= batch.bytes;
 
-    const reason = this.#applyOutcomes(batch.entries, outcomes);
+    const reason = this.#applyOutcomes(batch.entries, outcomes, refusalDetails(receipt));
     if (reason !== undefined) this.#retryLater(reason, batch);
     else if (request > this.#refusedRequest) this.retryReason = undefined;
     this.pump();
   }
 
   /** Returns a reason if any event needs a retry. */
-  #applyOutcomes(entries: Entry[], outcomes: Outcome[]): pb.Reason | undefined {
+  #applyOutcomes(entries: Entry[], outcomes: Outcome[], details: Map<number, string>): pb.Reason | undefined {
     let retryReason: pb.Reason | undefined;
     entries.forEach((entry, position) => {
       const outcome = outcomes[position]!;
@@ -161,7 +182,7 @@ export class Session {
         this.outbox.requeue(entry, STRANDED_MS_MAX.has(outcome));
         retryReason = outcome;
       } else {
-        this.outbox.fail(entry, new RefusedError(reasonName(outcome)), false);
+        this.outbox.fail(entry, new RefusedError(reasonName(outcome), details.get(position)), false);
       }
     });
     return retryReason;

@@ -8,7 +8,7 @@ import { isIP } from 'node:net';
 import {
   ClosedError, ConfigError, countEvents, DataError, messageOf, UnavailableError, WindowFullError,
 } from '../errors.js';
-import { encodeEvent, type TypeNames } from '../event/encode.js';
+import { encodeEvent, NO_TYPE_NAMES } from '../event/encode.js';
 import { eventBytes, SlabWriter } from '../event/slab.js';
 import type { EventInput } from '../event/types.js';
 import { parseAddress } from '../net/address.js';
@@ -30,7 +30,6 @@ export interface UdpOptions {
 }
 
 const RULES: Rules<UdpOptions> = { address: TEXT, name: NAME, datagramBytes: integer(256, 65507), onWarning: FUNCTION };
-const NO_TYPE_NAMES: TypeNames = new Map();
 const BATCH_OVERHEAD_BYTES = 14; // the sequence number, its mark, and the tag and length of the name
 const BATCH_EVENTS_MAX = 1024;
 const QUEUED_BYTES_MAX = 16 * 1024 * 1024;

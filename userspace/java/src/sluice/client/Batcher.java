@@ -191,7 +191,7 @@ final class Batcher {
                 retries.add(event);
                 refusal = outcome;
             } else {
-                event.fail(new RefusedException(reasonName(outcome), event.mayBeStored));
+                event.fail(new RefusedException(reasonName(outcome), outcome.getDetail(), event.mayBeStored));
             }
         }
         return refusal;

@@ -30,7 +30,7 @@ public class Event {
             case QUOTE -> new Quote(message);
             case ORDERBOOK -> new OrderBook(message);
             case BAR -> new Bar(message);
-            case CUSTOM -> new CustomEvent(message);
+            case CUSTOM -> new CustomEvent(message, null);
             default -> new Event(message);
         };
     }

@@ -69,7 +69,7 @@ final class Failures {
      */
     private static SluiceException copy(SluiceException e) {
         if (e instanceof RefusedException refused) {
-            return new RefusedException(refused.reason(), e.mayBeStored());
+            return new RefusedException(refused.reason(), refused.detail(), e.mayBeStored());
         } else if (e instanceof AuthException) {
             return new AuthException(e.getMessage(), e.mayBeStored());
         } else if (e instanceof DataException) {

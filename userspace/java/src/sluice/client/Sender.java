@@ -9,6 +9,7 @@ import sluice.client.internal.Connection;
 import sluice.client.internal.Dialer;
 import sluice.client.internal.Log;
 import sluice.client.internal.Threads;
+import sluice.client.internal.TypeNames;
 import sluice.client.internal.WireProto;
 import sluice.client.internal.WireProto.ClientFrame;
 import sluice.client.internal.WireProto.Ping;
@@ -25,6 +26,7 @@ final class Sender {
 
     private final Outbox outbox;
     private final Dialer dialer;
+    private final TypeNames types;
     private final WireProto.Durability durability;
     private final Backoff backoff = new Backoff();
     private final Thread reader;
@@ -33,11 +35,14 @@ final class Sender {
     private volatile boolean isStopped;
 
     /** Opens the first connection. */
-    Sender(Outbox outbox, Dialer dialer, WireProto.Durability durability, long deadlineNs) throws InterruptedException {
+    Sender(Outbox outbox, Dialer dialer, TypeNames types, WireProto.Durability durability, long deadlineNs)
+        throws InterruptedException {
         this.outbox = outbox;
         this.dialer = dialer;
+        this.types = types;
         this.durability = durability;
         connection = dialer.connectFirst();
+        types.learn(connection.welcome());
         reader = thread("producer-read", this::run);
         timer = thread("producer-timer", () -> {
             while (!isStopped) {
@@ -91,6 +96,7 @@ final class Sender {
             Thread.sleep(backoff.nextMs());
             try {
                 connection = dialer.connect();
+                types.learn(connection.welcome());
                 return;
             } catch (SluiceException e) {
                 outbox.onDisconnected(e);

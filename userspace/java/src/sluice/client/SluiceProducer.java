@@ -7,6 +7,7 @@ import java.util.concurrent.CompletableFuture;
 import sluice.client.errors.AuthException;
 import sluice.client.errors.ClosedException;
 import sluice.client.errors.ConfigException;
+import sluice.client.errors.DataException;
 import sluice.client.errors.SluiceException;
 import sluice.client.errors.UnavailableException;
 import sluice.client.errors.WindowFullException;
@@ -16,6 +17,7 @@ import sluice.client.internal.Dialer;
 import sluice.client.internal.EventBytes;
 import sluice.client.internal.Options;
 import sluice.client.internal.Threads;
+import sluice.client.internal.TypeNames;
 import sluice.client.internal.WireProto;
 import sluice.client.internal.WireProto.Hello;
 
@@ -38,6 +40,7 @@ public final class SluiceProducer implements AutoCloseable {
 
     private final Outbox outbox;
     private final Sender sender;
+    private final TypeNames types;
     private final long maxBlockNs;
     private final Failures failures = new Failures();
     private final Thread callbacks = Threads.create("producer-callback", this::publishResults);
@@ -48,8 +51,9 @@ public final class SluiceProducer implements AutoCloseable {
         maxBlockNs = options.maxBlockNs;
         outbox = new Outbox(new Outbox.Limits(options.windowEvents, options.windowBytes, options.windowBatches),
             failures, new AwakeClock(System::nanoTime));
-        Dialer dialer = new Dialer(cluster, Hello.newBuilder().setHistory(options.history));
-        sender = new Sender(outbox, dialer, options.durability, cluster.deadlineNs());
+        Dialer dialer = new Dialer(cluster, Hello.newBuilder().setHistory(options.history).setTypesWanted(true));
+        types = new TypeNames(cluster);
+        sender = new Sender(outbox, dialer, types, options.durability, cluster.deadlineNs());
         Threads.addHook(exitHook);
         sender.start();
         callbacks.start();
@@ -61,14 +65,20 @@ public final class SluiceProducer implements AutoCloseable {
     }
 
     /**
-     * Queues an event, and waits only if the window is full. Cancelling the future does not stop the event.
+     * Queues an event, and waits only if the window is full. Cancelling the future does not stop the event. For
+     * the name of a type that is new to the producer, the call also waits until a node has been asked.
      *
      * @return the future of the receipt, which can fail with a {@link SluiceException}
      * @throws WindowFullException if {@link Builder#maxBlock} or an interrupt ends the wait; the thread then stays
      *     interrupted
      * @throws ClosedException if the producer is closed
+     * @throws DataException if the cluster has no type with the event's name
+     * @throws UnavailableException if no node responds to the question about that name
      */
     public CompletableFuture<Receipt> send(Event event) {
+        if (event instanceof CustomEvent custom && custom.typeName != null) {
+            return enqueue(custom.message.toBuilder().setTypeValue(typeNumber(custom.typeName)).build().toByteArray());
+        }
         return enqueue(event.toByteArray());
     }
 
@@ -86,11 +96,26 @@ public final class SluiceProducer implements AutoCloseable {
             Thread.currentThread().interrupt();
             throw new WindowFullException("the window is full, and the thread was interrupted");
         } catch (SluiceException e) {
-            if (isCallback()) { // CompletableFuture would swallow the exception
-                failures.add(callbacks, e);
-            }
-            throw e;
+            throw noted(e);
         }
+    }
+
+    private int typeNumber(String name) {
+        try {
+            return types.number(name);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            throw new UnavailableException("the thread was interrupted while it asked for the type " + name, false);
+        } catch (SluiceException e) {
+            throw noted(e);
+        }
+    }
+
+    private SluiceException noted(SluiceException e) {
+        if (isCallback()) { // CompletableFuture would swallow the exception
+            failures.add(callbacks, e);
+        }
+        return e;
     }
 
     /**

@@ -1,0 +1,64 @@
+"""test_own_messages.py - each client sends a user's own protobuf message by the name of its type.
+
+The programs in own_messages/ send one event of the type `news`, and wait for input while the test registers
+`execution`. Each then sends an execution, the same one again, a body that does not fit, an event of an unknown type,
+and an empty execution. It prints one line for each.
+"""
+import os
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+import sluice
+from adapters import LANGUAGES, PACKAGES
+from programs_rig import addresses, single_node
+from schema_rig import Proto
+from sluice_node import BIN, ROOT, WAIT_S
+
+HERE = Path(__file__).with_name("own_messages")
+WAYS = {"c": [""], "python": ["send", "send_async", "put", "put_async"], "typescript": [""], "java": [""]}
+UNKNOWN = {"c": "ENOENT", "python": "INVALID", "typescript": "DataError", "java": "DataException"}
+
+
+def build(language: str, firm: Proto, out: Path, address: str, way: str) -> list[str]:
+    """Returns the command that runs the language's program."""
+    def run(*command: object) -> None:
+        subprocess.run(list(map(str, command)), check=True)
+
+    if language == "typescript":
+        return ["node", str(HERE / "send.mjs"), address, firm.source]
+    if language == "c":
+        run("gcc", "-Wall", "-Werror", "-I", Path(ROOT, "userspace/client"), "-o", out / "send", HERE / "send.c",
+            Path(BIN, "libsluice.a"), "-lprotobuf-nanopb", "-lssl", "-lcrypto", "-lpthread")
+        return [str(out / "send"), address]
+    run("protoc", "-I", os.path.dirname(firm.source), f"--{language}_out={out}", firm.source)
+    if language == "python":
+        return ["env", f"PYTHONPATH={out}:{ROOT}/userspace/python", "/usr/bin/python3", "-B", str(HERE / "send.py"),
+                address, way]
+    classes = f"{out}:{max(Path(PACKAGES).glob('sluice-client-*[0-9].jar'))}:/usr/share/java/protobuf.jar"
+    run("javac", "-J-XX:TieredStopAtLevel=1", "-cp", classes, "-d", out, HERE / "Send.java", out / "firm/Firm.java")
+    return ["java", "-ea", "-XX:TieredStopAtLevel=1", "-cp", classes, "Send", address]
+
+
+@pytest.mark.parametrize("language, way", [(language, way) for language in LANGUAGES for way in WAYS[language]])
+def test_a_running_producer_sends_a_new_type(language: str, way: str, tmp_path: Path) -> None:
+    firm = Proto()
+    good = firm["firm.Execution"](account="ACC1", qty=2**53 + 1, tags=dict.fromkeys("abcdefgh", "v"))
+    with single_node() as node:
+        node.set("type.news", "100")
+        command = build(language, firm, tmp_path, addresses(node)[0], way)
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as program:
+            try:
+                assert program.stdout and program.stdout.readline() == b"ACCEPTED\n"
+                firm.register(node)
+                printed = program.communicate(b"\n" + good.SerializeToString() * (language == "c"), WAIT_S)[0].decode()
+            finally:
+                program.kill()
+        assert program.returncode == 0
+        assert re.fullmatch("ACCEPTED\nDUPLICATE\nBODY_INVALID execution.account is not UTF-8\n"
+                            f"{UNKNOWN[language]} .*nothing.*\nACCEPTED\n", printed), printed
+        events = sluice.Client(addresses(node)).subscribe(where={"type": ["execution"]}, start="first", end="now")
+        assert [(e.id, e.symbol, type(good).FromString(e.body or b"")) for e in events] == [
+            ("good", "AAPL", good), ("empty", "AAPL", type(good)())]
