@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
 from ._errors import (AccessError, BarWarning, CutWarning, DateWarning, Error, GapWarning, IncompleteError,
-                      RequestError, StaleWarning, UnavailableError, require)
+                      MisfitWarning, RequestError, StaleWarning, UnavailableError, require)
 from ._network import Address, Cluster, Patience
 from ._progress import Progress
 from ._waiting import Overdue, PatientSocket
@@ -39,6 +39,8 @@ BAR_WARNINGS = {
     "day-twice": "one source has two stored bars for the same day, as after two loads with different time zones, so a "
                  "volume may count twice; withdraw the wrong load",
 }
+MISFITS = ("some stored events do not fit the schema of their type, so their fields have no values and match no "
+           "pattern; the column schema_error says why")
 LAG_TOLD_MS = 1000
 TARGET_BYTES_MAX = 15_000  # a node takes 16 KiB with all headers
 URL_SYMBOLS_MAX = 32  # so many fit into the 8 KiB that a proxy may take
@@ -177,7 +179,10 @@ class Answer:
                 warnings.warn(f"the node {behind}, so the answer may lack events", StaleWarning, 4)
             try:
                 reader = pyarrow.ipc.open_stream(Body(response))
-                for batch in itertools.chain([pyarrow.RecordBatch.from_pylist([], reader.schema)], reader):
+                first = pyarrow.RecordBatch.from_pylist([], reader.schema), None
+                for batch, notes in itertools.chain([first], reader.iter_batches_with_custom_metadata()):
+                    if notes and b"sluice.misfits" in notes:  # only the last batch has notes
+                        warnings.warn(MISFITS, MisfitWarning, 4)
                     rows += len(batch)
                     progress.update(rows)
                     batch = _tables.ladder(batch) if self._is_book else batch
@@ -295,6 +300,21 @@ class Body:
         return buffer
 
 
+def flat(table: Any) -> Any:
+    """Gives each field of a struct its own column, such as `execution.leg.price`."""
+    import pyarrow
+
+    def leaves(name: str, column: Any) -> list[tuple[str, Any]]:
+        if not pyarrow.types.is_struct(column.type) or column.type.num_fields == 0:
+            return [(name, column)]
+        return [leaf for field, part in zip(column.type, column.flatten())
+                for leaf in leaves(f"{name}.{field.name}", part)]
+
+    if not any(map(pyarrow.types.is_struct, table.schema.types)):
+        return table
+    return pyarrow.table(dict(leaf for pair in zip(table.schema.names, table.columns) for leaf in leaves(*pair)))
+
+
 def as_pandas(table: Any) -> Any:
     """Integers with gaps would become floats, and decimals slow objects."""
     import pandas
@@ -302,11 +322,11 @@ def as_pandas(table: Any) -> Any:
 
     from ._decimals import DecimalsDtype
     nullable = {pyarrow.int64(): pandas.Int64Dtype(), pyarrow.int32(): pandas.Int32Dtype(),
-                pyarrow.bool_(): pandas.BooleanDtype()}
-    return table.to_pandas(maps_as_pydicts="lossy", types_mapper=lambda kind: (
+                pyarrow.uint64(): pandas.UInt64Dtype(), pyarrow.bool_(): pandas.BooleanDtype()}
+    return flat(table).to_pandas(maps_as_pydicts="lossy", integer_object_nulls=True, types_mapper=lambda kind: (
         DecimalsDtype(kind) if pyarrow.types.is_decimal(kind) else nullable.get(kind)))
 
 
 def as_polars(table: Any) -> Any:
     import polars
-    return polars.from_arrow(table)
+    return polars.from_arrow(flat(table))

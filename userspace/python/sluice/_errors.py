@@ -133,6 +133,10 @@ class DateWarning(UserWarning):
     read as New York's, because an upgrade is not finished."""
 
 
+class MisfitWarning(UserWarning):
+    """Events or values may be missing from an answer, because stored bodies do not fit the schema of their type."""
+
+
 class StaleWarning(UserWarning):
     """Recent events may be missing from an answer, because its node is behind."""
 

@@ -88,9 +88,15 @@ def with_nulls_of(column: Any, kind: Any, numbers: Any) -> Any:
     return pa.Array.from_buffers(kind, len(column), [valid, pa.py_buffer(numbers)])
 
 
+def is_levels(kind: Any) -> bool:
+    """Other lists are fields of the users' own messages, which have no decimals."""
+    return (pa.types.is_list(kind) and pa.types.is_struct(kind.value_type)
+            and any(pa.types.is_decimal(part.type) for part in kind.value_type))
+
+
 def converted(column: Any, name: str, convert: Callable[[Any, str], Any]) -> Any:
     """Converts a column of decimals, or those in the levels of books."""
-    if pa.types.is_list(column.type):
+    if is_levels(column.type):
         levels = pa.StructArray.from_arrays([converted(part, name, convert) for part in column.values.flatten()],
                                             [part.name for part in column.type.value_type])
         return pa.ListArray.from_arrays(column.offsets, levels, mask=column.is_null())
@@ -105,12 +111,19 @@ def with_floats(batch: Any) -> Any:
 def with_times(batch: Any, form: str) -> Any:
     """Turns the columns of times into texts for the form "rfc3339", and into milliseconds since 1970 for "ms"."""
     def written(column: Any) -> Any:
-        if not pa.types.is_timestamp(column.type):
+        if "timestamp[" not in str(column.type):
             return column
-        nanoseconds = column.cast(pa.int64())
+        if pa.types.is_struct(column.type):
+            return pa.StructArray.from_arrays([written(part) for part in column.flatten()],
+                                              [part.name for part in column.type], mask=column.is_null())
+        if not pa.types.is_timestamp(column.type):  # a list or a map. A null offset makes it null
+            offsets = pa.array(column.offsets.to_numpy(), mask=np.append(column.is_null(), False))
+            parts = (column.keys, column.items) if pa.types.is_map(column.type) else (column.values,)
+            return type(column).from_arrays(offsets, *map(written, parts))
+        times = column.cast(pa.timestamp("ns"))
         if form == "ms":
-            return pc.divide(nanoseconds, 10 ** 6)
-        return pc.strftime(nanoseconds.cast(pa.timestamp("ns")), "%Y-%m-%dT%H:%M:%SZ")  # %S has nine decimals
+            return pc.divide(pc.floor_temporal(times, unit="millisecond").cast(pa.int64()), 10 ** 6)
+        return pc.strftime(times, "%Y-%m-%dT%H:%M:%SZ")  # %S has nine decimals
 
     return pa.record_batch([written(column) for column in batch.columns], batch.schema.names)
 
@@ -125,7 +138,7 @@ def with_nine_decimals(batches: Iterable[Any]) -> Any:
     for batch in batches:
         if not wide:
             narrow = {at: [] for at, kind in enumerate(batch.schema.types)
-                      if pa.types.is_decimal(kind) or pa.types.is_list(kind)}
+                      if pa.types.is_decimal(kind) or is_levels(kind)}
         wide.append(batch)
         for at in list(narrow):
             try:
