@@ -8,7 +8,7 @@ type Level = { price: Decimal, size: Decimal }
 interface JSON { rawJSON(text: string): object }
 
 interface LogEvent {
-  type: string, source: string, id: string, timestamp: string, ingestionId: string, symbol?: string, risk?: number
+  type: string, source: string, id: string, timestamp: string, ingestionId: string, symbol?: string, risk?: number, schemaError?: string
   price?: Decimal, size?: Decimal, cancels?: string, corrects?: string, bids?: Level[], asks?: Level[]
   bidPrice?: Decimal, askPrice?: Decimal, bidSize?: Decimal, askSize?: Decimal
   open?: Decimal, high?: Decimal, low?: Decimal, close?: Decimal, volume?: Decimal, lengthNs?: number, venue?: string

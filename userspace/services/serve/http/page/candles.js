@@ -20,6 +20,7 @@ const TYPES = [['trade', 'trades'], ['_bar', 'stored bars'], ['quote', 'the mid 
 const WARNINGS = {
   stale: 'The range reaches beyond what this node knows, so events may be missing.',
   withdrawn: 'Withdrawn events may be missing.',
+  misfits: 'Some stored events do not fit the schema of their type, so a pattern on their fields leaves them out.',
   'ambiguous-date': 'A daily bar at an end of the range may be that of another date: give its zone.',
   'unread-date': 'Archived daily bars at an end of the range may be missing: give their zone.',
   'stored-bars-left-out': 'Stored bars are left out, because bars of this length cannot be made of them: choose longer bars.',

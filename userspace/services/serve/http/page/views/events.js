@@ -25,6 +25,18 @@ const price = e => e.price ?? e.close ?? (e.cancels && `cancels ${e.cancels}`) ?
 /** @param {LogEvent} e */
 const size = e => e.size ?? e.volume ?? sides(e.bidSize ?? e.bids?.[0]?.size, e.askSize ?? e.asks?.[0]?.size)
 
+/** False for a list and for a long number. @param {unknown} value @returns {value is object} */
+const isObject = value => value != null && Object.getPrototypeOf(value) === Object.prototype
+/** Nested messages and maps are flat, and lists are JSON. @param {string} path @param {unknown} value @returns {string[]} */
+const pairs = (path, value) => (isObject(value)
+  ? Object.entries(value).flatMap(([name, inner]) => pairs(path ? `${path}.${name}` : name, inner))
+  : [`${path}: ${Array.isArray(value) ? JSON.stringify(value) : value}`])
+/** The fields of a user's own message are under the type's name. @param {LogEvent} e */
+function ownFields(e) {
+  const message = Object.entries(e).find(([name]) => name === e.type)?.[1]
+  return e.schemaError ? bad(`Does not fit its schema: ${e.schemaError}`) : isObject(message) && pairs('', message).join(', ')
+}
+
 /**
  * The next events that are committed. On a busy node, a query for the newest ones would first have to index the end of
  * the log, which takes seconds of the time that the node needs for events.
@@ -150,9 +162,11 @@ export async function events(view) {
     const found = sampled.length > 0 ? { events: sampled } : await view.json('/events', { ...filter, limit: ROWS, order: 'newest', after: query.after })
     if (!isLoaded) watchTotal(view, total, filter, isSampled)
     isLoaded = true
+    /** @type {[string, typeof ownFields, string][]} */
+    const fields = found.events.some(ownFields) ? [['Fields', ownFields, 'text']] : []
     show(body, table(found.events, isAll ? 'The log has no events yet.' : nothing(filter), [
       [zoned('Time'), e => moment(e.timestamp), 'whole'], ['Type', kindOf], ['Symbol', e => e.symbol && link(e.symbol, 'events', { ...query, symbol: e.symbol, after: '' })],
-      ['Price', price, 'number'], ['Size', size, 'number'], ['Source', e => e.source], ['Id', e => mono(e.id)], ['Risk', e => e.risk, 'number'],
+      ['Price', price, 'number'], ['Size', size, 'number'], ...fields, ['Source', e => e.source], ['Id', e => mono(e.id)], ['Risk', e => e.risk, 'number'],
       ['Why', e => why(e.ingestionId), 'number']]),
     make('div', { class: 'buttons' }, query.after && link('Newest', 'events', { ...query, after: '' }), found.next && link('Older', 'events', { ...query, after: found.nextEpoch ? `${found.next}@${found.nextEpoch}` : found.next })))
     return [note(found.events.length > 0 && (sampled.length > 0 ? 'These are a sample of the newest.' : 'The newest come first.'),
