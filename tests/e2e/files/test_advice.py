@@ -225,6 +225,7 @@ NO_ADVICE = [
     "needs an admin's access",  # [test_loads.py]
     "--date names only one",
     "%s--group ", "has several feeds", "If that is another market",  # [test_exchange_multicast.py: two markets]
+    "may be the event's or its message's",  # [test_schema_ingest.py]
     "keeps them apart",  # [test_downloads.py]
     "--custom-type: ", "--dry-run takes", "--format is for", "with --format, the mapping",
 ]

@@ -75,6 +75,11 @@ def test_refusals() -> None:
             answer = post(url, batch_bytes([bad] * n), "application/x-protobuf")
             first = answer.json()["events"][0]
             expect_equal((answer.status_code, first["reason"], first["detail"]), (400, "body_invalid", SENTENCE), "HTTP")
+        row = {"type": "execution", "source": "oms", "id": "raw", "timestamp": NOW, "bodyBase64": "CgH/"}
+        rejects = os.path.join(WORK, "rejects")
+        expect(SENTENCE in send(node, json.dumps(row), "--rejects", rejects, code=1), "send names the field")
+        with open(rejects, encoding="utf-8") as f:
+            expect_equal(json.load(f)["detail"], SENTENCE, "its rejects")
         expect(SENTENCE in node.cli("refused").stdout.decode(), "the sample names the field")
         node.stop()
         node.start()
@@ -168,6 +173,8 @@ def test_wrong_rows() -> None:
         e = ev.Event.FromString(next(node.tail())[2])
         expect_equal((e.id, e.symbol, e.custom.body),
                      (b"7", "AAPL", order["firm.Order"](id="7", symbol="AAPL", qty=3).SerializeToString()), "both")
+        send(node, "timestamp,id,qty\n%s,8,3\n" % NOW, "--type", "order", "--source", "one", "--map", "id=order.id")
+        expect_equal(bodies(node, "one"), [order["firm.Order"](id="8", qty=3).SerializeToString()], "the message's")
         send(node, '{"type":"order","source":"added","id":"1","timestamp":"%s","order":{"region":"EU"}}' % NOW)
         node.cli("schema", "delete", "order", "--yes")
         Proto(ORDER.replace("string id = 1; ", "")).register(node, "other", "firm.Order")
@@ -183,7 +190,8 @@ def test_exports() -> None:
         number, orders = firm.register(node), order.register(node, "order", "firm.Order")
         make = firm["firm.Execution"]
         messages = [execution(firm, 1), make(), make(account="=1+2", order_id="'=x", price=float("-inf"), side=-7, trader=0),
-                    make(account=' a,"b"\r\n\0 ', leg={}, sent={"seconds": -62135596800}, qty=-2**63), later(qty=1, new="n")]
+                    make(account=' a,"b"\r\n\0 ', leg={}, sent={"seconds": -62135596800}, qty=-2**63), later(qty=1, new="n"),
+                    make(fills=[1] * 16000)]
         events = [event(number, m, "e%d" % n) for n, m in enumerate(messages)] + [trade("oms", b"t")] + [
             event(orders, order["firm.Order"](**fields), "o%d" % n) for n, fields in enumerate([{"note": ""}, {"qty": 1}])]
         stored(node.port, events)

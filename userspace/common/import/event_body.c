@@ -28,6 +28,17 @@ const struct schema *event_body_schema(const char *type, size_t bytes)
     return NULL;
 }
 
+bool event_body_is_named(const char *text, size_t bytes)
+{
+    for (unsigned t = SETTINGS_CUSTOM_MIN; t < SETTINGS_TYPES; t++) {
+        const struct schema *s = schemas_of_type(t);
+
+        if (s != NULL && memmem(text, bytes, schema_name(s), s->field->name_bytes) != NULL)
+            return true;
+    }
+    return false;
+}
+
 int event_body_path(const struct schema *own, const char *name, const struct schema_field **ret,
                     char error[SCHEMA_ERROR_BYTES])
 {

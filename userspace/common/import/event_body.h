@@ -17,6 +17,8 @@
 
 /* The schema of a type by its name or number, or NULL. */
 const struct schema *event_body_schema(const char *type, size_t bytes);
+/* Is the name of a type with a schema anywhere in this text? */
+bool event_body_is_named(const char *text, size_t bytes);
 /* Returns 1 and the field of a path, 0 if the name is no path, or -EINVAL. `own` may be NULL; its
  * name alone is the path of the whole message. */
 int event_body_path(const struct schema *own, const char *name, const struct schema_field **ret,

@@ -20,13 +20,15 @@
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 #include "import/csv/read_csv.h"
+#include "import/event_body.h"
 #include "import/json/json_event.h"
 #include "import/json/quick_json.h"
 #include "import/mapping/mapping_rows.h"
 #include "ingest/stages/stages.h"
 
 /* Two full sides of an order book, each level with three members, and all others have fewer. The
- * parser would take long to find out what is wrong with more. Only `extra` may have them. */
+ * parser would take long to find out what is wrong with more, so only `extra` and the message
+ * of a schema may have them. */
 #define EVENT_COMMAS_MAX (2 * EVENT_LEVELS_MAX * 3 + 700)
 #define GZIP_WINDOW_BITS (15 + 16) /* the largest window; zlib's header is not taken */
 #define ID_TAG           (sluice_v1_Event_id_tag << 3 | WIRE_LENGTH)
@@ -424,8 +426,10 @@ static bool object_read(struct reading *x, const char *text, size_t bytes, size_
             *at = *at < bytes ? *at + 1 : bytes;
         if (span.depth == JSON_SPAN_DEPTH_MAX)
             return wrong_event(x, text, begin, "is nested more deeply than an event can be");
-        if (span.commas > EVENT_COMMAS_MAX && (span.commas > EVENT_BYTES_MAX / 2 ||
-                                               !memmem(text + begin, *at - begin, "\"extra\"", 7)))
+        if (span.commas > EVENT_COMMAS_MAX &&
+            (span.commas > EVENT_BYTES_MAX / 2 ||
+             (!memmem(text + begin, *at - begin, "\"extra\"", 7) &&
+              !event_body_is_named(text + begin, *at - begin))))
             return wrong_event(x, text, begin, "has more members than an event can have");
         if (*at - begin >= JSON_LINE_BYTES_MAX)
             return wrong_event(x, text, begin, "the event is longer than 256 KiB, or has no end");

@@ -474,9 +474,6 @@ static int input_open(struct send_events *e)
                 : !e->options->format && e->csv.error[0] && e->csv.header.cells > 0
                     ? ". Without --csv, usual names and vendors' formats are recognised"
                     : "");
-    if (rc < 0 && cluster_schemas_state() == CLUSTER_SCHEMAS_FAILED)
-        send_error(0, "if it has the fields of a schema: %s could not be asked for that",
-                   e->options->address);
     return rc < 0 ? SEND_BAD_INPUT : 0;
 }
 
@@ -560,6 +557,8 @@ static int run(const struct send_options *o)
     } else if (send_load_is_refused(r->load)) {
         send_load_print_replacement(r->load);
     }
+    if (cluster_schemas_state() == CLUSTER_SCHEMAS_FAILED && (o->dry_run || rc == SEND_BAD_INPUT))
+        send_error(0, "%s has not answered, so the input was read without any schema", o->address);
     send_tcp_close(r->tcp);
     send_udp_close(r->udp);
     send_replace_close(r->replace);

@@ -162,6 +162,7 @@ struct send_totals {
     uint64_t lost_place; /* place of the first event that has to be sent again; UINT64_MAX: none */
     uint64_t by_reason[SEND_REASONS]; /* larger ones count in the last */
     struct histogram latency_ns;      /* of batches */
+    char detail[BODY_SENTENCE_BYTES]; /* the first one in a receipt, or "" */
 };
 
 /* The batch that is being filled: serialized events one after the other, and their ids. */
@@ -359,13 +360,14 @@ int send_dry_run(struct send_events *e);
 struct send_rows;
 /* Returns NULL after an error message on stderr. */
 FILE *send_rejects_open(const struct send_options *o);
-void send_reject(FILE *out, const char *file, uint64_t line, const char *reason, const char *row,
-                 size_t bytes);
+void send_reject(FILE *out, const char *file, uint64_t line, const char *reason, const char *detail,
+                 const char *row, size_t bytes);
 /* Adds the row that was read last as that of the batch's last event. */
 void send_rows_add(struct send_batch *batch, const struct send_events *e);
 /* A copy for free(), or NULL if there are none. */
 struct send_rows *send_rows_copy(const struct send_batch *batch, size_t from, size_t n);
-void send_rows_reject(FILE *out, const struct send_rows *rows, size_t i, const char *reason);
+void send_rows_reject(FILE *out, const struct send_rows *rows, size_t i, const char *reason,
+                      const char *detail);
 
 /* --- send_resume.c --- */
 struct send_resume {

@@ -88,13 +88,15 @@ static void member_print(FILE *out, const char *name, const char *text, size_t b
     fputc('"', out);
 }
 
-void send_reject(FILE *out, const char *file, uint64_t line, const char *reason, const char *row,
-                 size_t bytes)
+void send_reject(FILE *out, const char *file, uint64_t line, const char *reason, const char *detail,
+                 const char *row, size_t bytes)
 {
     flockfile(out);
     member_print(out, "{\"file\":", file, strlen(file));
     fprintf(out, ",\"line\":%" PRIu64, line);
     member_print(out, ",\"reason\":", reason, strlen(reason));
+    if (detail != NULL)
+        member_print(out, ",\"detail\":", detail, strlen(detail));
     member_print(out, ",\"row\":", row, bytes);
     fputs("}\n", out);
     funlockfile(out);
@@ -141,8 +143,9 @@ struct send_rows *send_rows_copy(const struct send_batch *batch, size_t from, si
     return copy;
 }
 
-void send_rows_reject(FILE *out, const struct send_rows *rows, size_t i, const char *reason)
+void send_rows_reject(FILE *out, const struct send_rows *rows, size_t i, const char *reason,
+                      const char *detail)
 {
-    send_reject(out, rows->text, rows->row[i].line, reason, rows->text + rows->row[i].at,
+    send_reject(out, rows->text, rows->row[i].line, reason, detail, rows->text + rows->row[i].at,
                 rows->row[i].end - rows->row[i].at);
 }

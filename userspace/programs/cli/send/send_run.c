@@ -156,7 +156,7 @@ static int error_take(struct send_run *r, int rc)
     if (!r->failed && (!goes_on || !r->rejects))
         fprintf(stderr, "sluice send: %s%s%s\n", e->name, e->generate ? "" : ": ", e->error);
     if (r->rejects && rc == -EINVAL)
-        send_reject(r->rejects, e->name, e->place, e->error, send_events_lines(e)->record,
+        send_reject(r->rejects, e->name, e->place, e->error, NULL, send_events_lines(e)->record,
                     send_events_lines(e)->record_bytes);
     r->lines_bad += rc == -EINVAL || !o->recognises;
     r->file_bad++;

@@ -213,6 +213,8 @@ static void summary_text(const struct send_run *r, const struct send_totals *t, 
                      "as an admin or from the node's own machine"
                    : "older than the setting skew.past_ms allows; --history loads such "
                      "events");
+    if (t->by_reason[sluice_v1_Reason_TYPE_UNKNOWN])
+        puts("  (`sluice schema set` or `sluice config set type.NAME NUMBER` registers a type)");
     if (t->by_reason[sluice_v1_Reason_SOURCE_NOT_PERMITTED])
         puts("  (the nodes' identities say which sources this client may write)");
     if (t->by_reason[sluice_v1_Reason_DECODE_BOUNDS])
@@ -281,6 +283,12 @@ int send_summary(struct send_run *r, int rc)
              !send_load_is_refused(r->load) && t.by_reason[sluice_v1_Reason_WITHDRAWN] == 0)
         rest_print(r, &t);
     missing_ids_print(r, &t);
+    utf8_make_plain(t.detail);
+    if (t.by_reason[sluice_v1_Reason_BODY_INVALID] > 0)
+        send_error(0,
+                   "bodies do not fit their schema%s%s. Those that were stored before the schema "
+                   "stay stored",
+                   t.detail[0] != '\0' ? ", for example: " : "", t.detail);
     if (t.read_otherwise > 0)
         send_error(0,
                    "warning: %" PRIu64 " of the duplicates stay as release 0.3 or other options "

@@ -96,7 +96,7 @@ static void rejects_write(struct send_tcp *t, const struct pending *p,
 
         if (o->reason != 0 && reason_of(p, i, o) != sluice_v1_Reason_DUPLICATE &&
             !is_stored_only(o))
-            send_rows_reject(t->rejects, p->rows, i, sluice_reason_name(o->reason));
+            send_rows_reject(t->rejects, p->rows, i, sluice_reason_name(o->reason), o->detail);
     }
 }
 
@@ -142,6 +142,8 @@ static void receipt_count(struct send_tcp *t, const struct sluice_receipt *r)
                     p->checked && p->checked->event[i].known.likeness != TRADE_NEW
                         ? "a collector may have stored these trades, and " UNREADABLE
                         : t->sentence); /* it names the pack */
+        if (r->outcome[i].detail != NULL && t->totals.detail[0] == '\0')
+            snprintf(t->totals.detail, sizeof t->totals.detail, "%s", r->outcome[i].detail);
         t->totals.by_reason[reason < SEND_REASONS ? reason : SEND_REASONS - 1]++;
         if (reason == 0)
             t->totals.accepted++;

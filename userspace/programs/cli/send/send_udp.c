@@ -204,8 +204,12 @@ static void receipt_count(struct send_udp *u, struct waiting *w, const struct re
     u->totals.duplicates += r->duplicates;
     u->totals.refused += r->refused;
     u->totals.truncated += r->truncated;
-    while (receipt_next_exception(r, &at, &e))
+    while (receipt_next_exception(r, &at, &e)) {
         u->totals.by_reason[e.reason < SEND_REASONS ? e.reason : SEND_REASONS - 1]++;
+        if (e.detail_bytes > 0 && u->totals.detail[0] == '\0')
+            snprintf(u->totals.detail, sizeof u->totals.detail, "%.*s", (int)e.detail_bytes,
+                     e.detail);
+    }
     u->waits -= w->n;
     w->n = 0;
 }
