@@ -301,6 +301,19 @@ SECTIONS = [
             *(Row(ASKED % ("packed", name + "_ratio"), words, RATIO) for name, words in QUESTIONS.items()),
         ]),
     ]),
+    Section("Your own messages", """
+        One node gets 2 million executions with a schema of 12 fields, and another as many trades of the same size. A
+        figure is the executions' time over the trades', so below 1 the executions are faster.""", [
+        Part("schemas", "schemas", [
+            Row("schemas_ingest_ratio", "CPU time to store them", RATIO),
+            Row("schemas_filter_ratio", "a filter on one number, with four columns as Arrow", RATIO),
+            *(Row("schemas_%s_ratio" % name.lower(), "time, symbol and two numbers as " + name, RATIO)
+              for name in ("Arrow", "Parquet", "CSV", "JSON")),
+            Row("schemas_four_ratio", "two texts and two numbers as Arrow", RATIO),
+            Row("schemas_whole_ratio", "all columns as Arrow", RATIO),
+            Row("schemas_whole_json_ratio", "whole events as JSON", RATIO),
+        ]),
+    ]),
     Section("Small queries", """
         The queries use an open connection, and a log in the page cache. It has trades of one day in 200
         symbols, with UUIDs as ids. Times are medians of many queries.""", [

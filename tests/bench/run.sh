@@ -53,6 +53,7 @@ benches() {
   echo dataframes
   echo market
   echo questions
+  echo schemas
   echo memory
   echo withdraw
   echo age
@@ -144,6 +145,8 @@ for state in new packed; do
   target ${questions}_worst_of_10 at-least 0.5
   for format in parquet csv json; do target ${questions}_${format}_ratio at-least 0.7; done
 done
+target schemas_ingest_ratio at-most 1.25
+for name in count filter arrow parquet csv json four; do target schemas_${name}_ratio at-most 1.5; done
 target parquet_bytes_real at-most 22
 for ticks in real generated; do target parquet_events_per_s_$ticks at-least 500000; done
 target dataframe_send_rows_per_s at-least 300000

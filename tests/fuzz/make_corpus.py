@@ -367,3 +367,16 @@ member_frames = [
 ]
 write("member", "life", b"".join(varints(f.ByteSize()) + f.SerializeToString()
                                  for f in (wire.ServerFrame(events=body) for body in member_frames)))
+
+
+# Bodies of the message in fuzz_body.c.
+def part(number: int, *parts: bytes) -> bytes:
+    return varints(number << 3 | 2, sum(map(len, parts))) + b"".join(parts)
+
+
+write("body", "scalars", b"\x09" + struct.pack("<d", 187.5) + varints(3 << 3, 2**64 - 1, 4 << 3, 7, 7 << 3, 1)
+      + part(5, b"abc") + part(6, varints(8, 86400, 16, 5)) + varints(300 << 3 | 5) + bytes(4))
+write("body", "lists", b"\x15" + struct.pack("<f", 0.1) + part(8, b"\0") + part(9, varints(1, 7)) + part(10, bytes(8))
+      + part(11, varints(8, 2), part(2, part(1), part(1, b"x"))) + part(11))
+write("body", "maps", part(12, part(1, b"a.b"), varints(16, 3)) + part(12, part(1, b"a"))
+      + part(13, varints(8, 1), part(2, part(1, struct.pack("<2d", 1, float("nan"))))) + part(13))

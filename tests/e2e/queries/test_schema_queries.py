@@ -210,13 +210,13 @@ def body_of(row: Row) -> bytes:
     return base64.b64decode(row["bodyBase64"]) if row.get("bodyBase64") else row["body"].encode()
 
 
-def test_a_whole_event_has_its_message_in_place_of_the_body(desk: Desk) -> None:
+def test_a_whole_event_has_its_message_beside_the_body(desk: Desk) -> None:
     row = desk.get("/events", type="execution", limit="2")["events"][1]
     expect_equal(row["execution"], {
         "account": "ACC1", "order_id": "o1", "side": "SELL", "qty": 101, "price": 187.75, "is_final": False,
         "sent": "2026-09-21T14:13:21.123456789Z", "leg": {"venue": "XNAS", "price": 188.25}, "fills": [1, -1],
         "tags": {"desk": "d1"}, "trader": 1, "token": "/zE="}, "the message")
-    expect(not {"body", "bodyBase64", "schemaError"} & set(row), "no raw body:", row)
+    expect(body_of(row) == desk.bodies[1] and "schemaError" not in row, "the raw body:", row)
     expect(b' {"account":"ACC1",' in desk.node.cli("get", row["ingestionId"]).stdout, "the line of an event")
     expect_equal(query(desk.node, "--dir", desk.node.data, "--where", '{"execution.qty": [101]}')[0]["type"],
                  "execution", "a directory has the schema")
@@ -231,7 +231,7 @@ def test_no_byte_of_an_older_body_is_lost(desk: Desk) -> None:
         expect_equal({n: (body_of(row), row["schemaError"]) for n, row in enumerate(rows) if row.get("schemaError")},
                      MISFITS, "the bodies that do not fit")
         expect_equal([n for n, row in enumerate(rows) if not has_message(row)], [*MISFITS, EVENTS], "without a message")
-        expect_equal(body_of(rows[WITH_UNKNOWN]), desk.bodies[WITH_UNKNOWN], "a body with an unknown field")
+        expect([body_of(row) for row in rows[:EVENTS]] == desk.bodies, "all bodies, also that with an unknown field")
     expect_equal([cells[1]["execution." + name] for name in ("leg.price", "fills", "tags", "trader")],
                  ["188.25", "[1,-1]", '{"desk":"d1"}', "1"], "flat columns")
     expect_equal(ids(desk.node, {"schemaError": [{"exists": True}]}), ["e%d" % n for n in MISFITS], "the pattern")
@@ -264,6 +264,7 @@ def test_patterns_reach_into_messages_lists_and_maps(desk: Desk) -> None:
         ({"execution.sent": [{"prefix": "2026-09-21T14:13:2"}], "type": ["execution"]}, lambda n: n < 10),
         ({"$or": [{"execution.price": [188]}, {"execution.order_id": ["o8000"]}]}, lambda n: n in (2, 8000)),
         ({"detail": {"execution": {"account": ["ACC3"]}}}, lambda n: n % 5 == 3),
+        ({"execution": {"leg": {"price": [{"anything-but": 187.25}], "venue": ["XNAS"]}}}, lambda n: n > 0),
     ]:
         expect_equal(ids(desk.node, pattern), ["e%d" % n for n in good if holds(n)], json.dumps(pattern))
     expect_equal(ids(desk.node, {"$or": [{"execution.qty": [101]}, {"price": [{"exists": True}]}]}), ["e1", "t1"],

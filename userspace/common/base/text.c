@@ -4,6 +4,8 @@
 #include "base/text.h"
 
 #include <errno.h>
+#include <limits.h>
+#include <openssl/evp.h>
 #include <sodium/utils.h>
 #include <string.h>
 #include <time.h>
@@ -307,9 +309,9 @@ size_t text_base64_put(char *ret, const uint8_t *data, size_t bytes)
     if (bytes > 0) {
         const size_t before = (bytes - 1) / 3 * 3;
 
-        sodium_bin2base64(ret, length, data, before, sodium_base64_VARIANT_ORIGINAL);
-        sodium_bin2base64(last, sizeof last, data + before, bytes - before,
-                          sodium_base64_VARIANT_ORIGINAL);
+        assert(before <= INT_MAX / 2);
+        EVP_EncodeBlock((uint8_t *)ret, data, (int)before);
+        EVP_EncodeBlock((uint8_t *)last, data + before, (int)(bytes - before));
         memcpy(ret + length - 4, last, 4);
     }
     return length;

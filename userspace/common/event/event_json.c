@@ -158,9 +158,10 @@ static inline void put_member(struct out *o, struct event_view *v, unsigned memb
         put_value(o, value);
 }
 
-/* Writes the body by its schema. Returns whether that has told all of it. Defaults and names can
- * make the text longer than any room, and such a body counts as one that does not fit. */
-static bool put_message(struct out *o, struct event_view *v)
+/* Writes the body by its schema. Defaults and names can make the text longer than any room, and
+ * such a body counts as one that does not fit. An empty `body` follows even so, because `sluice
+ * send` takes only that, and not the message. */
+static void put_message(struct out *o, struct event_view *v)
 {
     const struct body_node message = event_message(v, event_schema(v));
     const size_t room = (size_t)(o->end - o->at);
@@ -169,7 +170,7 @@ static bool put_message(struct out *o, struct event_view *v)
     struct out own = { .at = o->at, .end = o->at + MIN(room, limit) };
 
     if (message.field == NULL)
-        return false;
+        return;
     put_own_name(&own, message.field->name, &(bool){ false });
     own.at = !own.is_full ? body_put_json(own.at, own.end, message, v->times_in_ms) : NULL;
     if (own.at != NULL)
@@ -178,22 +179,21 @@ static bool put_message(struct out *o, struct event_view *v)
         o->is_full = true;
     else
         v->whole = (struct body_check){ .fault = BODY_TOO_LARGE, .field = message.field };
-    return own.at != NULL && !v->whole.has_unknown;
+    if (message.cell.number == 0)
+        put(o, ",\"body\":\"\"", strlen(",\"body\":\"\""));
 }
 
 static void put_flat(struct out *o, struct event_view *v)
 {
     const bool is_custom = v->detail == sluice_v1_Event_custom_tag;
-    bool first = true, hides_body = false;
+    bool first = true;
 
     put(o, "{", 1);
     for (uint64_t left = event_possible_members(v); left != 0 && !o->is_full; left &= left - 1) {
         const unsigned m = (unsigned)__builtin_ctzll(left);
 
         if (is_custom && event_member_at(m)->kind == KIND_BODY)
-            hides_body = put_message(o, v);
-        if (hides_body && event_member_is_body(event_member_at(m)))
-            continue;
+            put_message(o, v);
         struct value value = event_value(v, m);
 
         if (value.kind == VALUE_NONE)

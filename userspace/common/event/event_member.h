@@ -48,11 +48,6 @@ struct member {
 
 const struct member *event_member_at(unsigned member);
 
-static inline bool event_member_is_body(const struct member *m)
-{
-    return m->kind == KIND_BODY || m->kind == KIND_BODY_BASE64;
-}
-
 /* A bit for each member that this event may have. The others need no call of event_value(). */
 uint64_t event_possible_members(const struct event_view *v);
 

@@ -45,7 +45,7 @@ struct event_view {
     struct event_field in[EVENT_DETAIL_FIELDS];     /* of the detail */
     struct event_field by[EVENT_ENRICHMENT_FIELDS]; /* of the enrichment */
     struct event_extra extra;
-    /* For event_message.h. The schemas say what `whole` and `cell` are of; NULL: they are not set. */
+    /* For event_message.h. `whole` and `cell` are set if their schema is not NULL. */
     bool has_misfit; /* a field was wanted that does not fit its schema */
     const struct schema *checked_by, *split_by;
     struct body_check whole;

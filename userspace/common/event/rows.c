@@ -218,27 +218,17 @@ static bool is_flat_column(const struct schema_field *f)
     return f->kind != SCHEMA_MESSAGE || schema_is_list(f);
 }
 
-/* The schema that has the event's message in the whole CSV, or NULL. */
-static const struct schema *whole_schema(const struct rows *r, struct event_view *view)
-{
-    const uint64_t type = view->top[sluice_v1_Event_type_tag].number;
-    const struct schema *s = type < SETTINGS_TYPES ? r->columns.whole.of[type] : NULL;
-
-    return s != NULL && event_message(view, s).field != NULL ? s : NULL;
-}
-
 static void csv_messages(struct rows *r, struct event_view *view)
 {
-    const struct schema *own = whole_schema(r, view);
-
     for (unsigned type = SETTINGS_CUSTOM_MIN; type < SETTINGS_TYPES; type++) {
         const struct schema *s = r->columns.whole.of[type];
+        const bool fits = s != NULL && event_message(view, s).field != NULL;
 
         for (uint32_t i = 1; s != NULL && i < s->fields; i++) {
             if (!is_flat_column(&s->field[i]))
                 continue;
             add_char(r, ',');
-            if (s == own)
+            if (fits)
                 csv_node(r, view, event_message_field(view, &s->field[i]));
         }
     }
@@ -246,18 +236,6 @@ static void csv_messages(struct rows *r, struct event_view *view)
 
 static bool has_text_that_looks_guarded(const struct rows *r, struct event_view *view)
 {
-    const struct schema *s = whole_schema(r, view);
-
-    for (uint32_t i = 1; s != NULL && i < s->fields; i++) {
-        const struct schema_field *f = &s->field[i];
-        const struct body_node n =
-            f->kind == SCHEMA_STRING && schema_is_scalar(f) && is_flat_column(f)
-                ? event_message_field(view, f)
-                : (struct body_node){ 0 };
-
-        if (n.cell.data != NULL && formula_has_guard((const char *)n.cell.data, n.cell.number))
-            return true;
-    }
     for (unsigned i = 0; i < r->columns.n; i++) {
         if (r->columns.at[i] == VERBATIM || event_member_kind(r->columns.at[i]) != VALUE_TEXT)
             continue;
@@ -297,8 +275,6 @@ static int csv_cell(struct rows *r, struct event_view *view, unsigned member)
 static int csv_event(struct rows *r, struct event_view views[2])
 {
     const uint64_t possible = r->is_whole ? event_possible_members(&views[0]) : UINT64_MAX;
-    const bool hides_body =
-        r->has_messages && whole_schema(r, &views[0]) != NULL && !views[0].whole.has_unknown;
     const size_t begin = r->out->bytes;
     int e = 0;
 
@@ -309,9 +285,7 @@ static int csv_event(struct rows *r, struct event_view views[2])
             add_char(r, ',');
         if (r->columns.field[i] != NULL)
             csv_node(r, &views[0], event_message_field(&views[0], r->columns.field[i]));
-        else if (member == VERBATIM ||
-                 ((possible >> member & 1) != 0 &&
-                  !(hides_body && event_member_is_body(event_member_at(member)))))
+        else if (member == VERBATIM || (possible >> member & 1) != 0)
             e = csv_cell(r, &views[r->columns.at[i] / ROWS_OF_QUOTE], member);
     }
     if (r->has_messages)
@@ -414,7 +388,7 @@ uint32_t rows_fields(const struct rows *r)
 /* Is this value of the field a number, true or false? NaN and the infinities are texts. */
 static bool is_unquoted(const struct schema_field *f, const char *value)
 {
-    return f->wire != WIRE_LENGTH && f->kind != SCHEMA_ENUM && strpbrk(value, "NI") == NULL;
+    return (schema_is_number(f) || f->kind == SCHEMA_BOOL) && strpbrk(value, "NI") == NULL;
 }
 
 int rows_count(struct rows *r, sluice_v1_QueryRequest_What what, const sluice_v1_QueryCount *count,

@@ -38,15 +38,14 @@ struct rows_columns {
     uint8_t at[ROWS_COLUMNS_MAX];
     const char *name[ROWS_COLUMNS_MAX];
     const struct schema_field *field[ROWS_COLUMNS_MAX]; /* if not NULL, the column has this field */
-    /* If the user has chosen no columns: those of these schemas follow. A row's message is in them,
-     * and not in `body`. */
+    /* If the user has chosen no columns: those of these schemas follow the usual ones. */
     struct schemas whole;
     enum time_form times; /* of all columns that have times */
 };
 
-/* A column's name as JSON has it before a value. A short text is copied as 16 bytes. */
+/* A column's name as JSON has it before a value. The text is copied 16 bytes at a time. */
 struct rows_key {
-    char text[ROWS_PATH_BYTES + 4];
+    char text[ROWS_PATH_BYTES + 24];
     unsigned bytes;
 };
 

@@ -25,8 +25,8 @@ static inline char *rows_put_key(char *to, const struct rows_key *key)
     const unsigned bytes = key->bytes;
 
     memcpy(to, key->text, 16);
-    if (bytes > 16)
-        memcpy(to, key->text, bytes);
+    for (unsigned at = 16; at < bytes; at += 16)
+        memcpy(to + at, key->text + at, 16);
     return to + bytes;
 }
 

@@ -21,10 +21,11 @@ struct cell {
     const uint64_t *number; /* NULL: no row has a value */
     const uint8_t *const *text;
     const uint64_t *scale;
-    const uint64_t *pair;       /* if not NULL, a 0 is no value where this is 0, too */
-    const uint64_t *quote_time; /* if not NULL, a row has no value where this is 0 */
-    const char *const *words;   /* of a side, or the one name of the type */
-    struct body_node *node;     /* of a schema's field */
+    const uint64_t *pair;             /* if not NULL, a 0 is no value where this is 0, too */
+    const uint64_t *quote_time;       /* if not NULL, a row has no value where this is 0 */
+    const char *const *words;         /* of a side, or the one name of the type */
+    const struct schema_field *field; /* these two: with KIND_FIELD */
+    struct body_cell *value;
     /* The text of the last time, up to its decimals. */
     uint64_t second;
     char second_text[TEXT_TIME_BYTES_MAX];
@@ -61,22 +62,28 @@ static void find_cell(struct cell *c, const struct event_vectors *events, unsign
     c->quote_time = in != events ? in->top[sluice_v1_Event_timestamp_ns_tag].number : NULL;
 }
 
-/* Checks the values of a schema's field, and notes if one does not fit. */
-static int find_nodes(struct cell *c, const struct event_vectors *events,
-                      const struct schema_field *f, bool *has_misfits)
+/* Checks the values of a schema's field. A row without a value gets a cell without data. */
+static int find_values(struct cell *c, const struct event_vectors *events,
+                       const struct schema_field *f, bool *has_misfits)
 {
-    struct body_cell of_top[EVENT_VECTOR_ROWS];
-
-    *c = (struct cell){ .kind = KIND_FIELD };
+    *c = (struct cell){ .kind = KIND_FIELD, .field = f };
     if (f->schema->type != events->type)
         return 0;
-    if ((c->node = malloc(events->rows * sizeof *c->node)) == NULL)
-        return -ENOMEM;
-    events->body(events, schema_top(f), 0, events->rows, of_top);
-    for (uint32_t i = 0; i < events->rows; i++) {
-        struct body_check check = { 0 };
+    struct body_cell *const value = c->value = malloc(events->rows * sizeof *value);
+    const bool is_number = f->depth == 1 && schema_is_number(f);
 
-        c->node[i] = body_field(&check, f, of_top[i]);
+    if (value == NULL)
+        return -ENOMEM;
+    events->body(events, schema_top(f), 0, events->rows, value);
+    for (uint32_t i = 0; i < events->rows; i++) {
+        if (is_number && body_number_fits(f, value[i].number))
+            continue;
+        struct body_check check = { 0 };
+        const struct body_node n = body_field(&check, f, value[i]);
+
+        value[i] = n.cell;
+        if (n.field != NULL && n.cell.data == NULL) /* the default */
+            value[i].data = (const uint8_t *)"";
         *has_misfits |= check.fault != BODY_FITS;
     }
     return 0;
@@ -87,9 +94,9 @@ static size_t room_for(const struct cell *c, uint32_t rows)
     size_t text_bytes = 0;
 
     /* That is also enough for base64. */
-    for (uint32_t i = 0; c->node != NULL && i < rows; i++)
-        if (c->node[i].field != NULL && c->node[i].field->wire == WIRE_LENGTH)
-            text_bytes += c->node[i].cell.number;
+    if (c->value != NULL && c->field->wire == WIRE_LENGTH)
+        for (uint32_t i = 0; i < rows; i++)
+            text_bytes += c->value[i].number;
 
     if (c->number != NULL && (c->kind == KIND_TEXT || c->kind == KIND_ID))
         for (uint32_t i = 0; i < rows; i++)
@@ -100,7 +107,7 @@ static size_t room_for(const struct cell *c, uint32_t rows)
 INLINE bool has_value(const struct cell *c, uint32_t i)
 {
     if (c->number == NULL)
-        return c->node != NULL && c->node[i].field != NULL;
+        return c->value != NULL && c->value[i].data != NULL;
     if (c->quote_time != NULL && c->quote_time[i] == 0)
         return false;
     if (c->number[i] != 0)
@@ -161,25 +168,35 @@ INLINE char *quoted(char *to, char *end, bool is_json)
     return end;
 }
 
-static char *put_node(char *to, const struct rows *r, struct body_node n)
+__attribute__((noinline)) static char *put_any_field(char *to, const struct rows *r,
+                                                     struct body_node n)
 {
-    char made[BODY_MADE_BYTES + 16];
-    const struct value v = body_value(n, r->columns.times == TIME_FORM_MS, made);
-    const bool is_json = rows_are_json(r);
+    char made[BODY_MADE_BYTES];
+
+    return rows_put_value(to, r, body_value(n, r->columns.times == TIME_FORM_MS, made));
+}
+
+INLINE char *put_field(char *to, const struct rows *r, const struct schema_field *f,
+                       struct body_cell cell, bool is_json)
+{
     char *end;
 
-    if (v.kind == VALUE_NUMBER)
-        return (char *)memcpy(to, made, BODY_NUMBER_BYTES) + v.bytes;
-    if (n.field->kind == SCHEMA_STRING && v.bytes > 0 &&
-        (end = put_plain(to + is_json, n.cell.data, v.bytes)) != NULL)
+    if (schema_is_number(f)) {
+        const struct value v = body_number_value(f, cell.number, to);
+
+        if (v.kind == VALUE_NUMBER)
+            return to + v.bytes;
+    } else if (f->kind == SCHEMA_STRING && cell.number > 0 &&
+               (end = put_plain(to + is_json, cell.data, cell.number)) != NULL) {
         return quoted(to, end, is_json);
-    return rows_put_value(to, r, v);
+    }
+    return put_any_field(to, r, (struct body_node){ f, cell, false });
 }
 
 INLINE char *put_value(char *to, const struct rows *r, struct cell *c, uint32_t i, bool is_json)
 {
     if (c->kind == KIND_FIELD)
-        return put_node(to, r, c->node[i]);
+        return put_field(to, r, c->field, c->value[i], is_json);
     const uint64_t n = c->number[i];
     char *end;
 
@@ -260,12 +277,12 @@ int rows_vectors(struct rows *r, const struct event_vectors *events)
     assert(!r->is_whole && events->rows <= EVENT_VECTOR_ROWS);
     for (; e == 0 && found < r->columns.n; found++) {
         if (r->columns.field[found] != NULL)
-            e = find_nodes(&cell[found], events, r->columns.field[found], &r->has_misfits);
+            e = find_values(&cell[found], events, r->columns.field[found], &r->has_misfits);
         else
             find_cell(&cell[found], events, r->columns.at[found]);
     }
     e = e ?: put_rows(r, cell, events->rows);
     while (found > 0)
-        free(cell[--found].node);
+        free(cell[--found].value);
     return e;
 }

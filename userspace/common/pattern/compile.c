@@ -238,17 +238,24 @@ static bool add_body_bit(const struct pattern_field *f, void *fields)
     return true;
 }
 
-static bool is_not_in(const struct pattern_field *f, void *top)
+/* The two fields may be of different revisions, so their numbers are compared. */
+static bool is_not_in(const struct pattern_field *f, void *field)
 {
-    const struct schema_field *wanted = top;
+    const struct schema_field *outer = field, *inner = f->of_schema;
 
-    return f->of_schema == NULL || f->of_schema->schema->type != wanted->schema->type ||
-           schema_top(f->of_schema)->number != wanted->number;
+    if (inner == NULL || inner->schema->type != outer->schema->type)
+        return true;
+    while (inner->depth > outer->depth)
+        inner = inner->parent;
+    for (; inner->depth == outer->depth && inner->number == outer->number && outer->depth > 0;
+         outer = outer->parent)
+        inner = inner->parent;
+    return outer->depth > 0;
 }
 
-bool pattern_reads_field(const struct pattern *p, const struct schema_field *top)
+bool pattern_reads_field(const struct pattern *p, const struct schema_field *f)
 {
-    return !leaves_give(&p->top, is_not_in, (void *)top);
+    return !leaves_give(&p->top, is_not_in, (void *)f);
 }
 
 uint32_t pattern_fields(const struct pattern *p)

@@ -225,9 +225,7 @@ static int enum_check(const struct compiler *c, const struct pattern_field *f,
 
 static enum value_kind kind_in_json(const struct schema_field *f)
 {
-    const bool is_text = f->wire == WIRE_LENGTH || f->kind == SCHEMA_ENUM;
-
-    return is_text ? VALUE_TEXT : f->kind == SCHEMA_BOOL ? VALUE_TRUE : VALUE_NUMBER;
+    return schema_is_number(f) ? VALUE_NUMBER : f->kind == SCHEMA_BOOL ? VALUE_TRUE : VALUE_TEXT;
 }
 
 static int schema_field_check(const struct compiler *c, struct pattern_field *f,

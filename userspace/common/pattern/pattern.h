@@ -53,10 +53,10 @@ uint32_t pattern_fields(const struct pattern *p);
  * given to each(), which returns false to say no. For PATTERN_OF_EVENTS alone. */
 bool pattern_texts_of(const struct pattern *p, const char *member,
                       bool (*each)(void *arg, const char *text, size_t bytes), void *arg);
-/* Does a pattern for the flat form read this field of a schema's outer message? */
-bool pattern_reads_field(const struct pattern *p, const struct schema_field *top);
+/* Does a pattern for the flat form read this field of a schema, or one within it? */
+bool pattern_reads_field(const struct pattern *p, const struct schema_field *f);
 /* Gives each number with which it compares this member of an event's top (event_view.h), or this
- * field of an outer message if that is not NULL, until each() returns false. Returns whether it has
+ * field of a schema if that is not NULL, until each() returns false. Returns whether it has
  * given all. For PATTERN_OF_EVENTS alone. */
 bool pattern_numbers_of(const struct pattern *p, unsigned member, const struct schema_field *field,
                         bool (*each)(void *arg, struct value number), void *arg);

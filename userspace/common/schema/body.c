@@ -8,7 +8,7 @@
 
 #include "base/protobuf/short_text.h"
 
-#define SECONDS_MIN INT64_C(-62135596800) /* these two are the limits of timestamp.proto */
+#define SECONDS_MIN INT64_C(-62135596800) /* these two are the limits of a Timestamp */
 #define SECONDS_MAX INT64_C(253402300799)
 
 #define INLINE __attribute__((always_inline)) static inline

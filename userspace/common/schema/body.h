@@ -151,6 +151,9 @@ struct body_node body_member(struct body_node in, const char *name, size_t bytes
  * BODY_MADE_BYTES for bytes, and BODY_NUMBER_BYTES otherwise. */
 struct value body_value(struct body_node n, bool in_ms, char *made);
 
+/* The same for a field that schema_is_number(). Its text is at `made`, if it is a number. */
+struct value body_number_value(const struct schema_field *f, uint64_t wire, char *made);
+
 /* Writes a node that has a value. Returns the end of its text, or NULL if that is past `end`. */
 char *body_put_json(char *to, const char *end, struct body_node n, bool in_ms);
 /* The same at the end of a buffer. */

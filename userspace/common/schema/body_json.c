@@ -1,6 +1,7 @@
 /*
  * body_json.c - the values of a body as JSON has them: see body.h.
  */
+#include <float.h>
 #include <inttypes.h>
 #include <math.h>
 #include <stdlib.h>
@@ -11,7 +12,7 @@
 #include "base/text.h"
 #include "schema/body.h"
 
-#define QUICK_DECIMALS 9u
+#define QUICK_DIGITS 7u /* digits_put_scaled() writes these in one step */
 
 static struct value text_of(const void *text, size_t bytes)
 {
@@ -21,7 +22,8 @@ static struct value text_of(const void *text, size_t bytes)
 static struct value word_of(const char *word) { return text_of(word, strlen(word)); }
 
 /* digits / 10^scale */
-static struct value number_of(char *made, bool is_negative, uint64_t digits, unsigned scale)
+__attribute__((always_inline)) static inline struct value number_of(char *made, bool is_negative,
+                                                                    uint64_t digits, unsigned scale)
 {
     made[0] = '-';
     return (struct value){ VALUE_NUMBER,
@@ -34,26 +36,42 @@ static struct value signed_of(char *made, int64_t n)
     return number_of(made, n < 0, n < 0 ? 0 - (uint64_t)n : (uint64_t)n, 0);
 }
 
-/* The fewest digits that are read back as the same number. Most numbers of a market are short
- * decimals, and one division shows that: it rounds as strtod() does. */
+/* Most numbers of a market are short decimals. One division shows whether a number of so many
+ * digits is x, because it rounds as strtod() does. Up to FLT_DIG or DBL_DIG digits, only one is. */
+__attribute__((always_inline)) static inline bool
+take_decimal(char *made, double x, bool is_float, unsigned digits_max, struct value *ret)
+{
+    static const double power[] = { 1,   1e1, 1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
+                                    1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15 };
+    const double size = fabs(x);
+    unsigned scale = digits_max;
+
+    if (!(size < power[digits_max]))
+        return false;
+    while (size >= power[digits_max - scale])
+        scale--;
+    const int64_t digits = (int64_t)(size * power[scale] + 0.5);
+
+    if (is_float ? (float)digits / (float)power[scale] != (float)size
+                 : (double)digits / power[scale] != size)
+        return false;
+    *ret = number_of(made, signbit(x), (uint64_t)digits, scale);
+    return true;
+}
+
+/* The fewest digits that are read back as the same number. */
 static struct value real_of(char *made, double x, bool is_float)
 {
-    const double size = fabs(x), limit = is_float ? 1e6 : 1e15;
+    struct value v;
     int bytes;
 
+    if (is_float ? take_decimal(made, x, true, FLT_DIG, &v)
+                 : take_decimal(made, x, false, QUICK_DIGITS, &v) ||
+                       take_decimal(made, x, false, DBL_DIG, &v))
+        return v;
     if (!isfinite(x))
         return word_of(isnan(x) ? "NaN" : x > 0 ? "Infinity" : "-Infinity");
-    for (unsigned scale = 0; scale <= QUICK_DECIMALS; scale++) {
-        const double unit = (double)decimal_power(scale);
-
-        if (size * unit >= limit)
-            break;
-        const int64_t digits = (int64_t)(size * unit + 0.5);
-
-        if (is_float ? (float)digits / (float)unit == (float)size : (double)digits / unit == size)
-            return number_of(made, signbit(x), (uint64_t)digits, scale);
-    }
-    for (int digits = is_float ? 6 : 15;; digits++) {
+    for (int digits = is_float ? FLT_DIG : DBL_DIG;; digits++) {
         bytes = snprintf(made, BODY_NUMBER_BYTES, "%.*g", digits, x);
         if (is_float ? strtof(made, NULL) == (float)x : strtod(made, NULL) == x)
             return (struct value){ VALUE_NUMBER, (uint32_t)bytes, made };
@@ -73,10 +91,19 @@ static struct value time_of(char *made, struct body_cell cell, bool in_ms)
         text_time_put(made, (uint64_t)t.seconds * NS_PER_S + t.nanos);
     } else {
         gmtime_r(&(time_t){ t.seconds }, &day);
-        made += strftime(made, BODY_NUMBER_BYTES, "%4Y-%m-%dT%T.", &day);
-        made += sprintf(made, "%09" PRIu32 "Z", t.nanos) - (int)TEXT_TIME_BYTES;
+        const size_t at = strftime(made, BODY_NUMBER_BYTES, "%4Y-%m-%dT%T.", &day);
+
+        snprintf(made + at, BODY_NUMBER_BYTES - at, "%09" PRIu32 "Z", t.nanos);
     }
     return text_of(made, TEXT_TIME_BYTES);
+}
+
+struct value body_number_value(const struct schema_field *f, uint64_t wire, char *made)
+{
+    if (f->kind == SCHEMA_DOUBLE || f->kind == SCHEMA_FLOAT)
+        return real_of(made, body_real(f, wire), f->kind == SCHEMA_FLOAT);
+    return body_is_unsigned_64(f) ? number_of(made, false, wire, 0)
+                                  : signed_of(made, body_integer(f, wire));
 }
 
 struct value body_value(struct body_node n, bool in_ms, char *made)
@@ -101,15 +128,11 @@ struct value body_value(struct body_node n, bool in_ms, char *made)
                          : (struct value){ VALUE_FALSE, 5, "false" };
     case SCHEMA_TIMESTAMP:
         return time_of(made, n.cell, in_ms);
-    case SCHEMA_DOUBLE:
-    case SCHEMA_FLOAT:
-        return real_of(made, body_real(f, wire), f->kind == SCHEMA_FLOAT);
     case SCHEMA_ENUM:
         word = schema_word_name(f, (int32_t)wire);
         return word != NULL ? word_of(word) : text_of(made, signed_of(made, (int32_t)wire).bytes);
     default:
-        return body_is_unsigned_64(f) ? number_of(made, false, wire, 0)
-                                      : signed_of(made, body_integer(f, wire));
+        return body_number_value(f, wire, made);
     }
 }
 

@@ -30,7 +30,7 @@
 #define SCHEMA_ERROR_BYTES 400u
 #define SCHEMA_ID_BITS     20u /* a column's id is the type, and then so many bits */
 
-/* The numbers of descriptor.proto, except for SCHEMA_TIMESTAMP. They are stored. */
+/* The numbers of FieldDescriptorProto.Type, except for SCHEMA_TIMESTAMP. They are stored. */
 enum schema_kind {
     SCHEMA_DOUBLE = 1,
     SCHEMA_FLOAT,
@@ -121,6 +121,15 @@ static inline const struct schema_field *schema_top(const struct schema_field *f
 static inline bool schema_is_scalar(const struct schema_field *f)
 {
     return f->kind != SCHEMA_MESSAGE && !schema_is_list(f);
+}
+
+/* Is one value of it a number in JSON, unless that is NaN or infinite? */
+static inline bool schema_is_number(const struct schema_field *f)
+{
+    const unsigned others = 1u << SCHEMA_BOOL | 1u << SCHEMA_STRING | 1u << SCHEMA_TIMESTAMP |
+                            1u << SCHEMA_MESSAGE | 1u << SCHEMA_BYTES | 1u << SCHEMA_ENUM;
+
+    return (others >> f->kind & 1) == 0;
 }
 
 /* Its field id in Parquet and Iceberg. */

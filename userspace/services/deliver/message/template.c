@@ -411,7 +411,7 @@ static struct value path_value(const struct template_part *p, const struct templ
     return json_value(s, text);
 }
 
-/* A field that does not fit its schema fails the delivery, because a null would be a wrong value. */
+/* A field that does not fit its schema fails the delivery, because null would be wrong. */
 static struct value message_value(const struct template_part *p, const struct template_values *v)
 {
     v->view->has_misfit = false;

@@ -12,6 +12,10 @@
 #include "proto/event.pb.h"
 
 #define BODY_BANDED_MAX 8u /* fields; their keys together fit into 64 bits */
+#define INLINE          __attribute__((always_inline)) static inline
+
+/* The keys of a schema's field. */
+enum { KEY_IS_NULL, KEY_IS_MISFIT, KEY_IS_TEXT, KEY_OF_BAND };
 
 static bool add_cuts(void *arg, struct value text)
 {
@@ -28,7 +32,10 @@ static bool add_cuts(void *arg, struct value text)
     return true;
 }
 
-static unsigned keys_of(const struct banded *b) { return 2 * (b->cuts + 1u); }
+static unsigned keys_of(const struct banded *b)
+{
+    return b->of != NULL ? KEY_OF_BAND + b->cuts + 1u : 2 * (b->cuts + 1u);
+}
 
 /* --- the fields of a schema ------------------------------------------------------------------- */
 
@@ -46,7 +53,7 @@ static int64_t rank_of_real(double x)
     return bits < 0 ? INT64_MIN - bits : bits;
 }
 
-static inline __int128 rank_of(const struct schema_field *f, uint64_t wire)
+INLINE __int128 rank_of(const struct schema_field *f, uint64_t wire)
 {
     if (is_real(f))
         return rank_of_real(body_real(f, wire));
@@ -74,40 +81,87 @@ static bool add_cuts_of_field(void *arg, struct value text)
     return true;
 }
 
-static void init_of_schema(struct bands *ret, const struct pattern *p, const struct schema *s)
+/* Adds the bands of all that the pattern reads in a field. False: some of that can have none. */
+static bool add_field(struct bands *to, const struct pattern *p, const struct schema_field *f)
 {
-    for (unsigned i = 0; i < s->field->children && ret->n < BODY_BANDED_MAX; i++) {
-        const struct schema_field *f = s->field->child[i];
-        struct banded b = { .of = f };
+    struct banded b = { .of = f };
 
-        if (!schema_is_list(f) && f->wire != WIRE_LENGTH && f->kind != SCHEMA_ENUM &&
-            f->kind != SCHEMA_BOOL && pattern_reads_field(p, f) &&
-            pattern_numbers_of(p, 0, f, add_cuts_of_field, &b)) {
-            ret->of[ret->n++] = b;
-            ret->keys *= keys_of(&b);
-        }
-    }
+    if (!pattern_reads_field(p, f))
+        return true;
+    if (schema_is_list(f))
+        return false;
+    for (unsigned i = 0; i < f->children; i++)
+        if (!add_field(to, p, f->child[i]))
+            return false;
+    if (f->kind == SCHEMA_MESSAGE)
+        return true;
+    if (!schema_is_number(f) || to->n == BODY_BANDED_MAX ||
+        !pattern_numbers_of(p, 0, f, add_cuts_of_field, &b))
+        return false;
+    to->of[to->n++] = b;
+    return true;
 }
 
-/* A number outside its type's range does not fit, and NaN and the infinities are texts. */
+static void init_of_schema(struct bands *ret, const struct pattern *p, const struct schema *s)
+{
+    for (unsigned i = 0; i < s->field->children; i++) {
+        const unsigned before = ret->n;
+
+        if (!add_field(ret, p, s->field->child[i]))
+            ret->n = before;
+    }
+    for (unsigned k = 0; k < ret->n; k++)
+        ret->keys *= keys_of(&ret->of[k]);
+}
+
+/* NaN and the infinities are texts. The usual kinds come as constants, for loops of their own. */
+INLINE unsigned key_of(const struct banded *b, enum schema_kind kind, uint64_t wire)
+{
+    const struct schema_field f = { .kind = kind };
+    const __int128 rank = rank_of(&f, wire);
+    unsigned key = KEY_OF_BAND;
+
+    for (unsigned c = 0; c < b->cuts; c++)
+        key += rank > b->cut[c];
+    if (is_real(&f))
+        return isfinite(body_real(&f, wire)) ? key : KEY_IS_TEXT;
+    return body_number_fits(&f, wire) ? key : KEY_IS_MISFIT;
+}
+
+INLINE void find_of_column(const struct banded *b, enum schema_kind kind,
+                           struct stripe_vector column, unsigned rows, uint64_t *restrict ret)
+{
+    for (uint32_t i = 0; i < rows; i++)
+        ret[i] = ret[i] * keys_of(b) + key_of(b, kind, stripe_value(&column, i));
+}
+
+/* Whether a row has the outer field at all, only its layout tells. */
 static void find_of_field(const struct banded *b, const struct scan *s, unsigned chunk,
                           uint64_t *restrict ret)
 {
-    const struct schema_field f = *b->of;
-    const struct stripe_vector number =
-        s->vector[chunk][stripe_find_column(s->stripe, STRIPE_IN_BODY, f.number, f.wire)];
-    const unsigned rows = s->stripe->chunk[chunk].rows, cuts = b->cuts, keys = keys_of(b);
+    const struct schema_field *f = b->of, *top = schema_top(f);
+    const struct stripe_vector column =
+        s->vector[chunk][stripe_find_column(s->stripe, STRIPE_IN_BODY, top->number, top->wire)];
+    const unsigned rows = s->stripe->chunk[chunk].rows;
 
-    for (uint32_t i = 0; i < rows; i++) {
-        const uint64_t n = stripe_value(&number, i);
-        const bool is_odd = is_real(&f) ? !isfinite(body_real(&f, n)) : !body_number_fits(&f, n);
-        const __int128 rank = rank_of(&f, n);
-        unsigned band = 0;
+    for (uint32_t i = 0; f != top && i < rows; i++) {
+        const struct wire message = stripe_text(&column, i);
+        struct body_check check = { 0 };
+        const struct body_node n =
+            body_field(&check, f, (struct body_cell){ wire_left(&message), message.at });
 
-        for (unsigned c = 0; c < cuts; c++)
-            band += rank > b->cut[c];
-        ret[i] = ret[i] * keys + 2 * band + is_odd;
+        ret[i] = ret[i] * keys_of(b) + (check.fault != BODY_FITS ? KEY_IS_MISFIT
+                                        : n.field == NULL        ? KEY_IS_NULL
+                                                          : key_of(b, f->kind, n.cell.number));
     }
+    if (f != top)
+        return;
+    if (f->kind == SCHEMA_INT64)
+        find_of_column(b, SCHEMA_INT64, column, rows, ret);
+    else if (f->kind == SCHEMA_DOUBLE)
+        find_of_column(b, SCHEMA_DOUBLE, column, rows, ret);
+    else
+        find_of_column(b, f->kind, column, rows, ret);
 }
 
 /* --- all -------------------------------------------------------------------------------------- */
@@ -115,7 +169,7 @@ static void find_of_field(const struct banded *b, const struct scan *s, unsigned
 bool bands_stand_for(const struct bands *b, const struct stripe_column *c)
 {
     for (unsigned k = 0; c->detail == STRIPE_IN_BODY && k < b->n; k++)
-        if (b->of[k].of != NULL && b->of[k].of->number == c->field)
+        if (b->of[k].of != NULL && schema_top(b->of[k].of)->number == c->field)
             return true;
     return (c->bit & b->fields) != 0;
 }

@@ -1,6 +1,6 @@
 /*
  * bands.h - divides the numbers of plain rows at those of a pattern: prices, sizes and counts, and
- * the numbers in the outer message of a schema.
+ * the numbers of a schema that are in no list.
  *
  * For {"price": [{"numeric": [">", 100]}]}, a price has one of three bands: below 100, at it, or
  * above it. A pattern treats all numbers of a band alike, so it need not be asked for each price.
@@ -24,7 +24,7 @@ struct bands {
         uint8_t field, scale_field, cuts;
         bool is_price;
         const struct schema_field *of; /* if not NULL, it is in place of the above fields */
-        /* A band ends with each. They are units of 10^-18, or for `of` as by rank_of() in bands.c. */
+        /* A band ends with each. They are units of 10^-18, or for `of` the ranks of bands.c. */
         __int128 cut[BANDS_CUTS_MAX];
     } of[EVENT_NUMBERS];
 };
