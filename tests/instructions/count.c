@@ -16,6 +16,7 @@
 #include <sys/mman.h>
 #include <valgrind/callgrind.h>
 
+#include "base/text.h"
 #include "audit/tree/merkle.h"
 #include "base/clock.h"
 #include "base/crypto/event_keys.h"
@@ -24,7 +25,6 @@
 #include "cli/print/event_line.h"
 #include "cluster/read/pack_segments.h"
 #include "net/frame.h"
-#include "schema/body_encode.h"
 #include "schema/schemas.h"
 #include "store/event_out.h"
 #include "store/state/apply.h"
@@ -208,9 +208,8 @@ static size_t trade_make(uint8_t *to)
     "[0,1,\"account\",9,0,2],[0,2,\"order\",9,0,4],[0,3,\"side\",14,0,6,0,0,1],"                   \
     "[0,4,\"qty\",3,0,8],[0,5,\"price\",1,0,10],[0,6,\"final\",8,0,12],[0,11,\"trader\",13,1,14]," \
     "[0,12,\"note\",9,0,16]," last_fields "]}\0"
-#define BODY(last_values)                                                                          \
-    "{\"account\":\"ACC1\",\"order\":\"o123456\",\"side\":\"BUY\",\"qty\":1500,\"price\":187.5,"   \
-    "\"final\":true,\"trader\":7,\"note\":\"n\"," last_values "}"
+#define BODY(middle)                                                                               \
+    "0a044143433112076f313233343536180120dc0b2900000000007067403001" middle "580762016e"
 
 static const char schemas[] =
     SCHEMA(64, "flat", "[0,7,\"sent\",3,0,18],[0,8,\"venue\",9,0,20],[0,9,\"fee\",1,0,22],"
@@ -218,10 +217,10 @@ static const char schemas[] =
     SCHEMA(65, "nested", "[0,7,\"sent\",10,1,18],[0,8,\"leg\",11,1,20],[10,1,\"venue\",9,0,22],"
            "[10,2,\"price\",1,0,24],[0,9,\"fills\",17,2,26],[0,10,\"tags\",11,3,28],"
            "[14,1,\"key\",9,0,30],[14,2,\"value\",9,0,32]");
-static const char *const bodies[] = {
-    BODY("\"sent\":1790000000123456789,\"venue\":\"XNAS\",\"fee\":0.25,\"desk\":\"equities\""),
-    BODY("\"sent\":\"2026-12-21T10:00:00.145Z\",\"leg\":{\"venue\":\"XNAS\",\"price\":187.25},"
-         "\"fills\":[1,-2],\"tags\":{\"desk\":\"d1\"}")
+static const char *const bodies[] = { /* in hexadecimal */
+    BODY("38959abbdac2f0d6eb184204584e415349000000000000d03f52086571756974696573"),
+    BODY("3a0b08a0f1a3d90610c08c9245420f0a04584e4153110000000000686740"
+         "4a020203520a0a046465736b12026431")
 };
 // clang-format on
 static unsigned own_type; /* of the events in frames; 0: they are trades */
@@ -229,17 +228,10 @@ static unsigned own_type; /* of the events in frames; 0: they are trades */
 /* Its source is as long as it takes to have the size of a trade. */
 static size_t message_make(uint8_t *to)
 {
-    static struct body_draft d;
-    const struct schema *s = schemas_of_type(own_type);
-    const char *json = bodies[own_type - SETTINGS_CUSTOM_MIN];
-    const struct body_given all = { .value = { VALUE_TEXT, (uint32_t)strlen(json), json } };
-    uint8_t *at = wire_put_number(to, sluice_v1_Event_type_tag, own_type);
-
-    if (d.schema != s) {
-        body_draft_init(&d, s);
-        check(body_draft_add(&d, s->field, all) == 0 && body_draft_encode(&d) == 0, d.error);
-    }
-    const int source_bytes = (int)(EVENT_BYTES - 33 - d.bytes);
+    const char *hex = bodies[own_type - SETTINGS_CUSTOM_MIN];
+    uint8_t body[EVENT_BYTES], *at = wire_put_number(to, sluice_v1_Event_type_tag, own_type);
+    const int bytes = (int)text_hex(hex, strlen(hex), body, sizeof body);
+    const int source_bytes = (int)EVENT_BYTES - 33 - bytes;
 
     check(source_bytes > 0, "a body is too long");
     at += sprintf((char *)at, "\x12%c%*s\x1a\x08", source_bytes, source_bytes, "s");
@@ -248,8 +240,8 @@ static size_t message_make(uint8_t *to)
     at += sprintf((char *)at,
                   "\x2a\x04"
                   "AAPL%c%c\x12%c",
-                  sluice_v1_Event_custom_tag << 3 | WIRE_LENGTH, (int)d.bytes + 2, (int)d.bytes);
-    check(mempcpy(at, d.body, d.bytes) == to + EVENT_BYTES, "an event has another size");
+                  sluice_v1_Event_custom_tag << 3 | WIRE_LENGTH, bytes + 2, bytes);
+    check(mempcpy(at, body, (size_t)bytes) == to + EVENT_BYTES, "an event has another size");
     next_id++;
     return EVENT_BYTES;
 }

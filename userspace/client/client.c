@@ -605,7 +605,7 @@ static int start_thread(struct sluice_client *c)
 /* Owns `reading`, which is NULL for a client that sends. `member` may be NULL. */
 static int client_open(struct sluice_client **ret, const struct sluice_options *options,
                        struct reading *reading, const struct sluice_member *member,
-                       const char *format, uint32_t schema_of, sluice_held_fn on_held)
+                       const char *format, sluice_held_fn on_held)
 {
     struct sluice_client *c = calloc(1, sizeof(*c));
     int rc;
@@ -616,7 +616,6 @@ static int client_open(struct sluice_client **ret, const struct sluice_options *
     }
     c->reading = reading;
     c->format = format;
-    c->schema_of = schema_of;
     c->on_held = on_held;
     pthread_mutex_init(&c->mutex, NULL);
     c->connection.fd = -1;
@@ -659,7 +658,7 @@ int sluice_open(struct sluice_client **ret, const struct sluice_options *options
 
     if (rc < 0)
         return rc;
-    rc = client_open(ret, options, NULL, NULL, NULL, 0, NULL);
+    rc = client_open(ret, options, NULL, NULL, NULL, NULL);
     if (rc < 0)
         sluice_ending_close(0);
     else
@@ -670,19 +669,13 @@ int sluice_open(struct sluice_client **ret, const struct sluice_options *options
 int sluice_open_for_format(struct sluice_client **ret, const struct sluice_options *options,
                            const char *name)
 {
-    return client_open(ret, options, NULL, NULL, name, 0, NULL);
-}
-
-int sluice_open_for_schema(struct sluice_client **ret, const struct sluice_options *options,
-                           uint32_t type)
-{
-    return client_open(ret, options, NULL, NULL, NULL, type, NULL);
+    return client_open(ret, options, NULL, NULL, name, NULL);
 }
 
 int sluice_open_for_held(struct sluice_client **ret, const struct sluice_options *options,
                          sluice_held_fn on_held)
 {
-    return client_open(ret, options, NULL, NULL, NULL, 0, on_held);
+    return client_open(ret, options, NULL, NULL, NULL, on_held);
 }
 
 const char *sluice_format_mapping(struct sluice_client *c)
@@ -730,7 +723,7 @@ int sluice_ask_trades(struct sluice_client **ret, const struct sluice_options *o
     int rc = how->on_events && how->on_reading ? reading_check(options, how, NULL) : -EINVAL;
 
     rc = rc ?: reading_new(&reading, how, q, on_refusal);
-    return rc < 0 ? rc : client_open(ret, options, reading, NULL, NULL, 0, NULL);
+    return rc < 0 ? rc : client_open(ret, options, reading, NULL, NULL, NULL);
 }
 
 int sluice_join(struct sluice_client **ret, const struct sluice_options *options,
@@ -750,7 +743,7 @@ int sluice_join(struct sluice_client **ret, const struct sluice_options *options
     const int rc =
         reading_check(options, &s, m->member_name) ?: reading_new(&reading, &s, NULL, NULL);
 
-    return rc ?: client_open(ret, options, reading, m, NULL, 0, NULL);
+    return rc ?: client_open(ret, options, reading, m, NULL, NULL);
 }
 
 /* Waits for the last receipts, unless the program has just stopped waiting for them. */

@@ -14,11 +14,6 @@
  * sluice_close() does not wait. The name is borrowed until sluice_close(), and may be NULL. */
 int sluice_open_for_format(struct sluice_client **ret, const struct sluice_options *options,
                            const char *name);
-/* The same, but sluice_format_mapping() gives the schema of this type. */
-int sluice_open_for_schema(struct sluice_client **ret, const struct sluice_options *options,
-                           uint32_t type);
-/* Sets bit 0 if the type 64 has a schema, and so on. False: no welcome has come yet. */
-bool sluice_types_with_schemas(struct sluice_client *c, uint64_t *ret);
 /* Learns that a batch has its place in the log, and only waits for the other region (Held in
  * wire.proto). It runs like on_receipt, at most once for each attempt. */
 typedef void (*sluice_held_fn)(void *arg, void *user);

@@ -193,7 +193,6 @@ struct sluice_client {
     _Atomic bool wants_types; /* a caller waits for the next welcome, so the connection is left */
     uint64_t types_fresh_ns;  /* until then, a name that the last welcome lacks is unknown */
     const char *format;       /* format.h; NULL: no mapping is wanted */
-    uint32_t schema_of;       /* format.h; 0: no schema is wanted */
     char *mapping;
     struct sluice_stats stats;
     _Atomic enum report_stage report_stage; /* only the thread ends REPORT_QUEUED */

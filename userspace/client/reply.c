@@ -268,8 +268,6 @@ static int welcome_take(struct sluice_client *c, const struct frame *f)
     c->withdrawn_last = welcome.withdrawn_last;
     if (c->format && !c->mapping && welcome.mapping[0])
         c->mapping = strdup(welcome.mapping);
-    if (c->schema_of && !c->mapping && welcome.schema[0])
-        c->mapping = strdup(welcome.schema);
     c->types = welcome.types_count;
     memcpy(c->type, welcome.types, sizeof(c->type));
     if (c->wants_types)

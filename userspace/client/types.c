@@ -70,18 +70,6 @@ int sluice_type(struct sluice_client *c, const char *name)
     return rc;
 }
 
-bool sluice_types_with_schemas(struct sluice_client *c, uint64_t *ret)
-{
-    pthread_mutex_lock(&c->mutex);
-    const bool is_welcome = c->stats.connects > 0;
-
-    *ret = 0;
-    for (uint32_t i = 0; i < c->types; i++)
-        *ret |= (uint64_t)c->type[i].has_schema << c->type[i].type % CLIENT_TYPES_MAX;
-    pthread_mutex_unlock(&c->mutex);
-    return is_welcome;
-}
-
 int sluice_cluster_id(struct sluice_client *c, uint8_t *ret_id)
 {
     static const uint8_t none[CLIENT_CLUSTER_ID_BYTES];

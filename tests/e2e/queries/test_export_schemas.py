@@ -162,10 +162,10 @@ def test_widest(node: Node) -> None:
     """an answer can have the most schemas, with nearly as many fields as they may have together"""
     firm = Proto(HEAD + "message M { %s }" % "".join("google.protobuf.Timestamp t%d = %d;" % (i, i) for i in range(1, 161)))
     message = firm["firm.M"](t1={"nanos": 1}, t160={"seconds": 5})
-    for i in range(64):
+    for i in range(63):
         send(node, firm.register(node, "wide%d" % i, "firm.M"), [message])
     for form in READERS:
         rows = query(node, form).rows()
         expect_equal([[name for name in row if name.startswith("wide") and row[name]] for row in rows],
-                     [["wide%d" % i] for i in range(64)], "the structs")
+                     [["wide%d" % i] for i in range(63)], "the structs")
         expect(all(row["wide%d" % i] == in_columns(message, form == "arrow") for i, row in enumerate(rows)), "the values")

@@ -1,7 +1,4 @@
-"""test_schema_ingest.py - a body that does not fit is refused with its field's name, and JSON and CSV make bodies.
-
-Google's library says which bytes a body has. test_body_encode.c has the single values.
-"""
+"""test_schema_ingest.py - a body that does not fit is refused with its field's name, and exports can be sent again."""
 import json
 import os
 import socket
@@ -9,15 +6,16 @@ import time
 from typing import Any
 
 import requests
-from google.protobuf import json_format
 
 from rule_rig import put, reaches
 from schema_rig import FIRM, Proto, event, execution
 from sluice_cluster import Cluster
-from sluice_node import (WAIT_S, WORK, Node, batch_bytes, ev, expect, expect_equal, fields_of, free_port, stored, trade,
-                         wait_until, wire)
+from sluice_node import (WAIT_S, WORK, Node, batch_bytes, ev, expect, expect_equal, field, fields_of, free_port,
+                         number_field, stored, trade,
+                         wire)
 
 NOT_UTF8, SENTENCE = b"\x0a\x01\xff", "execution.account is not UTF-8"
+NO_BODY = "execution needs its protobuf message as the body; other members or columns do not make one"
 NOW = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
 ORDER = """syntax = "proto3";
 package firm;
@@ -25,19 +23,13 @@ message Order { string id = 1; string symbol = 2; optional string note = 3; stri
 """
 
 
-def bodies(node: Node, source: str) -> list[bytes]:
-    events = [ev.Event.FromString(raw) for _, _, raw in node.tail()]
-    expect(not any(e.HasField("extra") or e.attributes for e in events if e.source == source), "nothing is left over")
-    return [e.custom.body for e in events if e.source == source]
-
-
-def send(node: Node, text: str, *options: str, code: int = 0) -> Any:
+def send(node: Node, text: str, *options: str, code: int | None = 0) -> Any:
     """Returns the summary, or the errors if it is to fail."""
     with open(path := os.path.join(WORK, "rows-%d" % time.time_ns()), "w", encoding="utf-8", newline="") as f:
         f.write(text)
     words = [w.replace("FILE", path) for w in options] if "FILE" in options else [path, *options]
     done = node.cli("send", *words, "--address", "127.0.0.1:%d" % node.port, "--json-summary", code=code)
-    return done.stderr.decode() if code else json.loads(done.stdout)
+    return done.stderr.decode() if code != 0 else json.loads(done.stdout)
 
 
 def post(url: str, body: str | bytes, kind: str, query: str = "") -> requests.Response:
@@ -56,7 +48,7 @@ def test_refusals() -> None:
         with node.stream() as s:
             r = s.batch([good, bad, bare, trade("oms", b"t"), event(number, b"\x30\x02", "range")])
             expect_equal((r.accepted, [(x.position, x.reason, x.detail) for x in r.exceptions]),
-                         (3, [(1, wire.BODY_INVALID, SENTENCE),
+                         (2, [(1, wire.BODY_INVALID, SENTENCE), (2, wire.BODY_INVALID, NO_BODY),
                               (4, wire.BODY_INVALID, "execution.is_final is outside the range of bool")]), "receipt")
             expect_equal(s.batch([bad]).exceptions[0].detail, SENTENCE, "a batch of one")
             reordered = b"".join([fields_of(good)[0], *reversed(fields_of(good)[1:])])
@@ -86,6 +78,32 @@ def test_refusals() -> None:
         expect('"body_invalid"' in json.dumps(node.ledger()), "the ledger keeps the reason, and balances")
 
 
+def test_each_fault() -> None:
+    """and the bodies that only look like one, such as those of a newer producer"""
+    firm = Proto("""syntax = "proto3"; import "google/protobuf/timestamp.proto";
+        message Wide { %s }
+        message M { int32 i = 1; oneof o { int64 a = 2; string b = 3; } map<string, int32> m = 4;
+                    google.protobuf.Timestamp t = 5; repeated fixed32 r = 6; repeated Wide w = 7; }"""
+                 % "".join("int32 f%d = %d;" % (n, n) for n in range(1, 101)))
+    key = field(4, field(1, b"k"))
+    cases = [(number_field(1, 2**31), "t.i is outside the range of int32"), (number_field(1, 2**64 - 2**31), ""),
+             (number_field(1, 1) * 2, "t.i is there twice"), (number_field(2, 1) + number_field(1, 1), ""),
+             (number_field(2, 0) + field(3, b""), "t.b is there beside another member of its oneof"),
+             (key + number_field(1, 1) + key, "t.m has a key twice"), (key + field(4, b""), ""),
+             (field(4, b"") + field(4, field(1, b"")), "t.m has a key twice"),
+             (field(5, number_field(2, 10**9)), "t.t is outside the range of Timestamp"), (field(5, b""), ""),
+             (field(6, b"abc"), "t.r is encoded as another type than fixed32"), (field(6, b"abcd") + b"\x35abcd", ""),
+             (number_field(6, 1), "t.r is encoded as another type than fixed32"), (number_field(99, 1) * 2, ""),
+             (field(7, b"") * 328, "t.w has too many values"), (field(7, b"") * 320, ""),
+             (b"\x08", "t is not valid protobuf"), (field(3, "größe\0".encode()), "")]
+    with Node("faults") as node:
+        number = firm.register(node, "t", "M")
+        with node.stream() as s:
+            r = s.batch([event(number, body, "e%d" % n) for n, (body, _) in enumerate(cases)])
+        expect_equal({x.position: x.detail for x in r.exceptions}, {n: said for n, (_, said) in enumerate(cases) if said},
+                     "the sentences")
+
+
 def test_follower() -> None:
     """a follower names the field, too, and a long path loses its beginning"""
     long = "a" * 60
@@ -105,81 +123,21 @@ def test_follower() -> None:
     cluster.stop()
 
 
-def test_json_and_csv() -> None:
-    """every spelling gives the bytes that Google's serializer writes"""
-    firm, url = Proto(), "127.0.0.1:%d" % free_port()
+def test_fields_in_place_of_a_body() -> None:
+    """they are refused, and never kept in `extra` or in attributes, where no query for them would look"""
+    url = "127.0.0.1:%d" % free_port()
     with Node("rows", http__listen=url) as node:
-        firm.register(node)
-        messages = [execution(firm, n) for n in range(4)]
-        objects, wanted = [json_format.MessageToDict(m) for m in messages], [m.SerializeToString() for m in messages]
-
-        def lines(source: str) -> str:
-            return "".join(json.dumps({"type": "execution", "source": source, "id": "e%d" % n, "timestamp": NOW,
-                                       "execution": o}) + "\n" for n, o in enumerate(objects))
-        expect_equal(post(url, lines("http"), "application/x-ndjson").status_code, 200, "status")
-        send(node, lines("file"))
-        send(node, lines("strict"), "--json", "FILE")
-        node.cli("send", "-", "--address", "127.0.0.1:%d" % node.port, text=lines("pipe").encode())
-        bare = "".join(json.dumps({"timestamp": NOW, **o}) + "\n" for o in objects)
-        send(node, bare, "--type", "execution", "--source", "bare")
-        expect_equal(send(node, bare, "--type", "execution", "--source", "bare", "--restart")["duplicates"], 4, "again")
-        for source in ("http", "file", "strict", "pipe", "bare"):
-            expect_equal(bodies(node, source), wanted, source)
-
-        make = firm["firm.Execution"]
-        wanted = [m.SerializeToString() for m in (make(account=" A", qty=5, side=1, leg={"price": 1.5}, fills=[1, -2]),
-                                                  make(account="B", qty=6), make(account="B", qty=7))]
-        rows = '%s," A",5,buy,1.5,"[1,-2]"\n%s,B,6.0,,,\n%s,B,7,,,\n' % (NOW, NOW, NOW)
-        paths = "timestamp," + ",".join("execution." + c for c in "account qty side leg.price fills".split()) + "\n"
-        send(node, "timestamp,Account,qty,side,leg.price,fills\n" + rows, "--type", "execution", "--source", "csv")
-        send(node, paths + rows, "--csv", "FILE", "--type", "execution", "--source", "paths", "--row-ids")
-        table = "type,source," + paths + "".join("execution,table,%s\n" % row for row in rows.splitlines())
-        expect_equal(post(url, table, "text/csv").status_code, 200, "status")
-        for source in ("csv", "paths", "table"):
-            expect_equal(bodies(node, source), wanted, source)
-        send(node, "timestamp;qty;price\n%s;1.500;1.187,25\n" % NOW, "--type", "execution", "--source", "comma", "--decimal-comma")
-        expect_equal(bodies(node, "comma"), [make(qty=1500, price=1187.25).SerializeToString()], "a decimal comma")
-        expect_equal(post(url, "type,price\ntrade,1\n", "text/csv").status_code, 415, "a table of trades")
-
-        expect_equal(post(url, lines("x"), "application/x-ndjson", "?format=open").status_code, 200, "a mapping")
-        expect_equal([ev.Event.FromString(raw).custom.body for _, _, raw in node.tail()][-4:],
-                     [m.SerializeToString() for m in messages], "a mapping's bodies")
-
-
-def test_wrong_rows() -> None:
-    """a wrong or ambiguous name is refused, and never kept beside the body"""
-    firm, order = Proto(), Proto(ORDER)
-    with Node("wrong") as node:
-        firm.register(node)
-        order.register(node, "order", "firm.Order")
-        head = '{"type":"execution","timestamp":"%s",' % NOW
-        for text, options, said in [
-                (head + '"execution":{"qyt":1}}', [], 'execution has no field "qyt"; the nearest one is qty'),
-                (head + '"qty":1,"acount":"A"}', [], 'execution has no field "acount"'),
-                (head + '"execution":{"qty":1.5}}', [], "execution.qty is not a whole number"),
-                (head + '"execution":{"qty":1},"bodyBase64":"IAI="}', [], "does not have the values of execution"),
-                (head + '"qty":1}', ["--only", "qty=1"], "--only does not apply"),
-                ('{"id":"1","qty":1}', ["--type", "order", "--now"], "may be the event's or its message's"),
-                ("timestamp,qty,acount\n%s,1,A\n" % NOW, ["--type", "execution"], '"acount" is no field'),
-                ('timestamp,price\n%s,"1,412"\n' % NOW, ["--type", "execution"], "--thousands"),
-                ("type,timestamp,execution.qyt\nexecution,%s,1\n" % NOW, [], 'has no field "qyt"'),
-                ("type,timestamp,execution.qty\norder,%s,1\n" % NOW, [], "is not of that type"),
-                ("timestamp,id,qty\n%s,1,1\n" % NOW, ["--type", "order"], "--map id=order.id")]:
-            error = send(node, text, *options, code=4)
-            expect(said in error, said, error)
+        Proto().register(node)
+        row = json.dumps({"type": "execution", "source": "oms", "id": "e", "timestamp": NOW, "execution": {"qty": 1}})
+        table = "type,source,id,timestamp,account\nexecution,oms,e,%s,A\n" % NOW
+        for text, options in ((row, []), (row, ["--json", "FILE"]), (row, ["--format", "open"]),
+                              (table, ["--other-columns", "keep"])):
+            said = send(node, text, *options, code=None)
+            expect("protobuf message" in said, options, said)
+        for query in "", "?format=open":
+            answer = post(url, row, "application/json", query)
+            expect(answer.status_code >= 400 and "protobuf message" in answer.text, answer.text)
         expect_equal(list(node.tail()), [], "what is stored")
-        send(node, "timestamp,id,symbol,n\n%s,7,AAPL,3\n" % NOW, "--type", "order", "--source", "both", "--map", "id=id",
-             "--map", "n=qty")
-        e = ev.Event.FromString(next(node.tail())[2])
-        expect_equal((e.id, e.symbol, e.custom.body),
-                     (b"7", "AAPL", order["firm.Order"](id="7", symbol="AAPL", qty=3).SerializeToString()), "both")
-        send(node, "timestamp,id,qty\n%s,8,3\n" % NOW, "--type", "order", "--source", "one", "--map", "id=order.id")
-        expect_equal(bodies(node, "one"), [order["firm.Order"](id="8", qty=3).SerializeToString()], "the message's")
-        send(node, '{"type":"order","source":"added","id":"1","timestamp":"%s","order":{"region":"EU"}}' % NOW)
-        node.cli("schema", "delete", "order", "--yes")
-        Proto(ORDER.replace("string id = 1; ", "")).register(node, "other", "firm.Order")
-        send(node, '{"type":"other","source":"added","id":"2","timestamp":"%s","region":"EU"}' % NOW, "--json", "FILE")
-        expect_equal(bodies(node, "added"), [b"\x22\x02EU"] * 2, "a field that is named like a member of exports")
 
 
 def test_exports() -> None:
@@ -195,22 +153,18 @@ def test_exports() -> None:
         events = [event(number, m, "e%d" % n) for n, m in enumerate(messages)] + [trade("oms", b"t")] + [
             event(orders, order["firm.Order"](**fields), "o%d" % n) for n, fields in enumerate([{"note": ""}, {"qty": 1}])]
         stored(node.port, events)
-        for options, kind in ((["json"], "application/x-ndjson"), (["csv"], "text/csv"), (["csv", "--verbatim"], "text/csv")):
+        for options in ["csv"], ["csv", "--verbatim"], ["json"]:
             text = node.cli("query", "--format", *options).stdout.decode()
             expect_equal(send(node, text)["duplicates"], len(events), options)
-            expect_equal(post(url, text.encode(), kind).json().get("duplicates"), len(events), options)
+        answer = post(url, text.encode(), "application/x-ndjson")
+        expect_equal(answer.json().get("duplicates"), len(events), answer.text[:300])
 
 
 def test_rule() -> None:
-    """a rule's JSON becomes a body of its target's type, and a rule without one stores nothing"""
-    firm, trades = Proto(), {"type": ["trade"]}
+    """a rule stores nothing in a type with a schema"""
     with Node("rule") as node:
-        firm.register(node)
-        put(node, "made", "feed", {"log": "execution", "body": '{"account": "{{symbol}}", "qty": 5}'}, pattern=trades)
-        put(node, "copied", "feed", {"log": "execution"}, pattern=trades)
-        stored(node.port, [sent := trade("feed", b"1")])
-        wait_until(lambda: len(list(node.tail())) == 2, "the rule's event")
-        expect_equal(ev.Event.FromString(list(node.tail())[1][2]).custom.body,
-                     firm["firm.Execution"](account=ev.Event.FromString(sent).symbol, qty=5).SerializeToString(), "body")
-        reaches(node, "copied", failed=1)
-        expect_equal(len(list(node.tail())), 2, "events")
+        Proto().register(node)
+        put(node, "made", "feed", {"log": "execution", "body": '{"qty": 5}'}, pattern={"type": ["trade"]})
+        stored(node.port, [trade("feed", b"1")])
+        reaches(node, "made", failed=1)
+        expect_equal(len(list(node.tail())), 1, "events")

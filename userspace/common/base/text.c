@@ -181,11 +181,12 @@ static int time_zone(const char *at, const char *end, int *ret_s)
     return 0;
 }
 
-int text_time_parts(const char *text, size_t bytes, int64_t *ret_seconds, uint32_t *ret_nanos)
+int text_time(const char *text, size_t bytes, uint64_t *ret_ns)
 {
     const char *at = text, *end = text + bytes;
     struct tm t = { 0 };
     int zone_s;
+    int64_t s;
     uint64_t fraction_ns = 0;
 
     if (fixed_digits(&at, end, 4, &t.tm_year) < 0 || fixed_char(&at, end, "-") < 0 ||
@@ -204,25 +205,15 @@ int text_time_parts(const char *text, size_t bytes, int64_t *ret_seconds, uint32
             at++;
         fraction_ns *= decimal_power(lacking);
     }
-    if (t.tm_mon < 1 || t.tm_mon > 12 || t.tm_mday < 1 || t.tm_year < 1 ||
+    if (t.tm_mon < 1 || t.tm_mon > 12 || t.tm_mday < 1 || t.tm_year < 1969 ||
         t.tm_mday > date_month_days(t.tm_year, t.tm_mon) || t.tm_hour > 23 || t.tm_min > 59 ||
         t.tm_sec > 59 || time_zone(at, end, &zone_s) < 0)
         return -EINVAL;
-    *ret_seconds = (int64_t)date_to_days(t.tm_year, t.tm_mon, t.tm_mday) * DAY_S +
-                   t.tm_hour * 3600 + t.tm_min * 60 + t.tm_sec - zone_s;
-    *ret_nanos = (uint32_t)fraction_ns;
-    return 0;
-}
-
-int text_time(const char *text, size_t bytes, uint64_t *ret_ns)
-{
-    uint32_t nanos;
-    int64_t s;
-
-    if (text_time_parts(text, bytes, &s, &nanos) < 0 || s < 0 ||
-        (uint64_t)s > UINT64_MAX / NS_PER_S - 1)
+    s = (int64_t)date_to_days(t.tm_year, t.tm_mon, t.tm_mday) * DAY_S + t.tm_hour * 3600 +
+        t.tm_min * 60 + t.tm_sec - zone_s;
+    if (s < 0 || (uint64_t)s > UINT64_MAX / NS_PER_S - 1)
         return -EINVAL;
-    *ret_ns = (uint64_t)s * NS_PER_S + nanos;
+    *ret_ns = (uint64_t)s * NS_PER_S + fraction_ns;
     return 0;
 }
 

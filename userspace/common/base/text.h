@@ -54,8 +54,6 @@ int text_decimal_round(const char *text, size_t bytes, int decimals_max, struct 
 /* RFC 3339 with up to nine decimals, from 1970 on, as Unix nanoseconds. A time zone may be +0100 or
  * +01, too, as ISO 8601 has it. */
 int text_time(const char *text, size_t bytes, uint64_t *ret_ns);
-/* The same from the year 1 on. */
-int text_time_parts(const char *text, size_t bytes, int64_t *ret_seconds, uint32_t *ret_nanos);
 /* The other way, in UTC, with nine decimals, terminated. */
 void text_time_put(char ret[TEXT_TIME_BYTES_MAX], uint64_t ns);
 

@@ -11,7 +11,6 @@
 #include "base/protobuf/event_clear.h"
 #include "base/text.h"
 #include "base/utf8.h"
-#include "import/event_body.h"
 #include "import/event_form_private.h"
 
 /* --- tables --------------------------------------------------------------------------------- */
@@ -207,7 +206,6 @@ void form_reset(struct form *f)
     f->pointed[0][0] = f->pointed[1][0] = f->length[0] = '\0';
     f->printed = f->scaled = f->ambiguous = f->uuid = false;
     f->error[0] = '\0';
-    f->body.schema = NULL;
 }
 
 void *form_detail_begin(struct form *f, pb_size_t tag)
@@ -261,10 +259,6 @@ static int own_type(const struct form *f, const char *text, size_t bytes)
 
     if (bytes == strlen(EXTRA_BAR_NAME) && memcmp(text, EXTRA_BAR_NAME, bytes) == 0)
         return sluice_v1_EventType_BAR;
-    const struct schema *s = f->type_of == NULL ? event_body_schema(text, bytes) : NULL;
-
-    if (s != NULL)
-        return (int)s->type;
     if (!f->type_of || bytes >= sizeof(name) || memchr(text, '\0', bytes))
         return -ENOENT;
     memcpy(name, text, bytes);
@@ -314,11 +308,9 @@ static int enum_set(struct form *f, const struct form_field *field, void *at, co
     if (own > 0)
         value = (uint64_t)own;
     else if (text_uint64(text, bytes, &value) < 0 || value > INT32_MAX)
-        return form_fail_value(f, field->name, "\"%.*s\" is none of its names%s",
-                               SHOWN(text, bytes),
-                               is_type ? " (a type of your own also goes by its number, 64 to 127, "
-                                         "and `sluice schema set` names one)"
-                                       : "");
+        return form_fail_value(
+            f, field->name, "\"%.*s\" is none of its names%s", SHOWN(text, bytes),
+            is_type ? " (a type of your own also goes by its number, 64 to 127)" : "");
     unsigned number = (unsigned)value;
 
     _Static_assert(sizeof(number) == sizeof(sluice_v1_EventType), "");
@@ -546,7 +538,7 @@ int form_finish(struct form *f)
             f->extra.type_bytes = 0;
         }
     }
-    if (form_numbers_finish(f) < 0 || (f->body.schema != NULL && event_body_finish(f) < 0) ||
+    if (form_numbers_finish(f) < 0 ||
         (f->event.which_detail == sluice_v1_Event_bar_tag && bar_finish(f) < 0))
         return -EINVAL;
     if (f->event.type == 0)

@@ -7,10 +7,9 @@
  *   event_number.c  prices and sizes, with and without a scale
  *   event_time.c    times and their units
  *   event_length.c  the length of a bar
- *   event_body.c    the fields of a schema
  *   undefined.c     what stands for "there is none"
  * Thread:  one form, one thread.
- * Memory:  a form is about 280 KiB, most of it touched only for `extra` and deep order books;
+ * Memory:  a form is about 250 KiB, most of it touched only for `extra` and deep order books;
  *          nothing is allocated.
  * Errors:  -EINVAL and form.error, which says which field and what is wrong with it.
  */
@@ -27,7 +26,6 @@
 #include "base/protobuf/event_extra.h"
 #include "base/text_fault.h"
 #include "proto/event.pb.h"
-#include "schema/body_encode.h"
 
 #define FORM_DECIMALS_MAX     (4 * EVENT_LEVELS_MAX)
 #define FORM_LENGTH_BYTES_MAX 16u
@@ -144,11 +142,9 @@ struct form {
     /* The number of a type that is not built in, by its name, or negative. May be NULL. */
     int (*type_of)(void *arg, const char *name);
     void *type_arg;
-    const char *given_type; /* of JSON that has the fields of a schema and no type; may be NULL */
     enum form_time_unit time_unit; /* of times that are numbers; may change from field to field */
 
     char extra_text[JSON_CHECK_BYTES_MAX];
-    struct body_draft body; /* its schema is NULL unless the text has fields of one */
 };
 
 /* Empties it; what the user has chosen is kept. */

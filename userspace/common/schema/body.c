@@ -340,6 +340,8 @@ const char *body_sentence(char ret[BODY_SENTENCE_BYTES], enum body_fault fault,
                           const struct schema_field *f)
 {
     static const char *const said[] = {
+        [BODY_MISSING] =
+            "needs its protobuf message as the body; other members or columns do not make one",
         [BODY_MALFORMED] = "is not valid protobuf",
         [BODY_WIRE_TYPE] = "is encoded as another type than ",
         [BODY_TWICE] = "is there twice",
@@ -353,7 +355,7 @@ const char *body_sentence(char ret[BODY_SENTENCE_BYTES], enum body_fault fault,
     char path[SCHEMA_PATH_BYTES];
 
     assert(fault > BODY_FITS && fault <= BODY_TOO_LARGE);
-    snprintf(ret, BODY_SENTENCE_BYTES, "%.140s %s%s", schema_path(path, f), said[fault],
+    snprintf(ret, BODY_SENTENCE_BYTES, "%.110s %s%s", schema_path(path, f), said[fault],
              names_kind ? schema_kind_name(f->kind) : "");
     return ret;
 }

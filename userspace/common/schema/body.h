@@ -37,6 +37,7 @@ struct body_cell {
 
 enum body_fault {
     BODY_FITS,
+    BODY_MISSING, /* only for ingest: the event has no Custom */
     BODY_MALFORMED,
     BODY_WIRE_TYPE,
     BODY_TWICE,

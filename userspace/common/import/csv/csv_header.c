@@ -3,14 +3,14 @@
  */
 #include "import/csv/csv_header.h"
 
+#include <assert.h>
 #include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
-#include "import/csv/csv_advice.h"
-#include "import/event_body.h"
+#include "base/text.h"
 #include "import/json/json_event.h"
 
 #define ATTRIBUTE_PREFIX  "attributes."
@@ -19,6 +19,34 @@
 #define ROWS_ABOVE_MAX    20u
 
 static const char separators[] = ",;\t|";
+
+/* Names that many tables have, and what they mean there: only said, never taken. */
+static const struct {
+    const char *name, *field;
+} usual[] = {
+    { "side", "aggressor" },
+    { "amount", "size" },
+    { "qty", "size" },
+    { "quantity", "size" },
+    { "volume", "size" },
+    { "tradevolume", "size" },
+    { "last", "price" },
+    { "tradeprice", "price" },
+    { "ticker", "symbol" },
+    { "product", "symbol" },
+    { "pair", "symbol" },
+    { "exchange", "venue" },
+    { "time", "timestamp" },
+    { "date", "day" },
+    { "datetime", "timestamp" },
+    { "siptimestamp", "timestamp" },
+    { "tsevent", "timestamp" },
+    { "transacttime", "timestamp" },
+    { "aggtradeid", "id" },
+    { "tid", "id" },
+    { "sequencenumber", "sequence" },
+    { "salecondition", "conditions" },
+};
 
 /* --- names ---------------------------------------------------------------------------------- */
 
@@ -110,8 +138,6 @@ const struct form_field *csv_column_field(const struct csv_column *c)
 
 static bool same_field(const struct csv_column *a, const struct csv_column *b)
 {
-    if (a->body || b->body)
-        return a->body == b->body;
     if (a->key || b->key)
         return a->key && b->key && strcmp(a->key, b->key) == 0;
     if (a->words >= CSV_BODY_BASE64 || b->words >= CSV_BODY_BASE64)
@@ -138,18 +164,14 @@ const struct form_field *csv_name_find(const char *name)
     return field_take(&c, name) ? csv_column_field(&c) : NULL;
 }
 
-static bool is_of_all_events(const char *name)
+/* The cell's text without blanks around it. */
+static char *cell_name(const struct csv_row *row, unsigned i)
 {
-    return field_is_attribute(name) || field_find(&form_event, name) != NULL;
-}
+    char *text = row->text + row->cell[i].at, *end = text + row->cell[i].bytes;
 
-bool csv_name_is_of_body(const struct schema *s, const char *name)
-{
-    const struct schema_field *field;
-    char error[SCHEMA_ERROR_BYTES];
-
-    return event_body_path(s, name, &field, error) != 0 ||
-           (!is_of_all_events(name) && event_body_bare(s, name) != NULL);
+    while (end > text && isspace((unsigned char)end[-1]))
+        *--end = '\0';
+    return text + strspn(text, " \t\r\n");
 }
 
 /* Is the map about this column? A name as it stands goes before one that is only like it. */
@@ -269,8 +291,6 @@ bool csv_column_is_text(const struct csv_column *c)
 {
     const struct form_field *field = csv_column_field(c);
 
-    if (c->body != NULL)
-        return c->body->kind == SCHEMA_STRING;
     return field && (field->kind == FORM_STRING || field->kind == FORM_BYTES);
 }
 
@@ -278,18 +298,10 @@ static int column_add(struct csv_header *h, struct csv_row *row, unsigned cell, 
 {
     const char *name = cell_name(row, cell);
     struct csv_column c = { .cell = cell };
-    char error[SCHEMA_ERROR_BYTES];
 
     if (strcmp(field, LEFT_OUT) == 0)
         return 0;
-    if (h->has_bodies && event_body_path(h->schema, field, &c.body, error) < 0)
-        return csv_row_fail(row, ", column %u: %s", cell + 1, error);
-    if (h->is_bare && c.body == NULL && !is_of_all_events(field))
-        c.body = event_body_bare(h->schema, field);
-    /* A writer that puts all texts in quotes does so in the header, too. */
-    c.quotes_count = c.body != NULL && !row->cell[cell].quoted && !schema_is_list(c.body) &&
-                     (c.body->kind == SCHEMA_STRING || c.body->kind == SCHEMA_BYTES);
-    if (c.body == NULL && !field_take(&c, field))
+    if (!field_take(&c, field))
         return csv_row_fail(row, ", column %u: \"%.60s\" is no field of an event", cell + 1, field);
     for (unsigned i = 0; i < h->columns; i++)
         if (same_field(&h->column[i], &c))
@@ -383,6 +395,11 @@ static int export_add(struct csv_header *h, struct csv_row *row, unsigned cell)
         h->verbatim_cell = (int)cell;
         return 0;
     }
+    if (name_is("schemaError", 11, name, strlen(name)))
+        return 0;
+    for (unsigned i = 0; i < cell && strchr(name, '.') != NULL; i++)
+        if (strcmp(cell_name(row, i), "schemaError") == 0)
+            return 0; /* the fields of schemas follow that column, and repeat the body */
     for (enum csv_words w = CSV_EXTRA; w <= CSV_IS_WHOLE; w++) {
         static const char *const names[] = { "extra", "envelope", "timestampAssigned",
                                              "extraIsWhole" };
@@ -394,7 +411,7 @@ static int export_add(struct csv_header *h, struct csv_row *row, unsigned cell)
         field_take(&c, "body");
         c.words = CSV_BODY_BASE64;
     } else if (!name_is("attributes", 10, name, strlen(name))) {
-        return is_added(name) || csv_name_is(name, JSON_EVENT_SCHEMA_ERROR) ? 0 : 1;
+        return is_added(name) ? 0 : 1;
     }
     return append(h, row, c);
 }
@@ -420,38 +437,6 @@ static bool has_bars(const struct csv_row *row, const struct table_options *o)
            (o->rest == TABLE_REST_REFUSE && o->type && strcasecmp(o->type, "bar") == 0);
 }
 
-static bool is_of_body(const struct csv_header *h, const char *name)
-{
-    return h->has_bodies && (csv_name_is_of_body(h->is_bare ? h->schema : NULL, name) ||
-                             (h->schema != NULL && strcasecmp(name, schema_name(h->schema)) == 0));
-}
-
-/* A bare name is its field of the schema, also if the column is a field of the event besides. Only
- * a map to the body, or to nothing, changes that. */
-static int bare_add(struct csv_header *h, struct csv_row *row, unsigned cell,
-                    const struct table_options *o, bool is_mapped)
-{
-    const char *name = cell_name(row, cell);
-    const struct schema_field *field = h->is_bare ? event_body_bare(h->schema, name) : NULL;
-    const struct form_field *own = field_find(&form_event, name);
-    char path[SCHEMA_PATH_BYTES];
-
-    for (unsigned i = 0; field != NULL && i < o->maps; i++) {
-        if (map_is_of(&o->map[i], row, cell) && (strcmp(o->map[i].field, LEFT_OUT) == 0 ||
-                                                 csv_name_is_of_body(h->schema, o->map[i].field)))
-            return 0;
-    }
-    if (field == NULL || (own == NULL && !is_mapped))
-        return 0;
-    schema_path(path, field);
-    if (!is_mapped && !event_body_shares(own))
-        return csv_row_fail(row,
-                            ", column %u: \"%s\" may be the event's or its message's: --map %s=%s "
-                            "says the message's, and --map %s=%s says both",
-                            cell + 1, name, name, path, name, name);
-    return column_add(h, row, cell, path);
-}
-
 /* Takes one column by the maps that are about it, else by its own name. 1: it is refused. */
 static int column_take(struct csv_header *h, struct csv_row *row, unsigned cell,
                        const struct table_options *o)
@@ -469,14 +454,11 @@ static int column_take(struct csv_header *h, struct csv_row *row, unsigned cell,
             return rc;
         mapped = true;
     }
-    int rc = bare_add(h, row, cell, o, mapped);
-
-    if (rc < 0 || mapped)
-        return rc;
-    if (is_of_body(h, name) ||
-        (field_take(&known, name) && (h->has_bars || !is_only_of_bars(&known))))
+    if (mapped)
+        return 0;
+    if (field_take(&known, name) && (h->has_bars || !is_only_of_bars(&known)))
         return column_add(h, row, cell, name);
-    rc = h->is_export ? export_add(h, row, cell) : 1;
+    int rc = h->is_export ? export_add(h, row, cell) : 1;
 
     for (unsigned i = 0; rc == 1 && o->rest == TABLE_REST_REFUSE && i < o->symbol_parts; i++) {
         if (h->symbol_cell[i] == cell)
@@ -490,6 +472,70 @@ static int column_take(struct csv_header *h, struct csv_row *row, unsigned cell,
 }
 
 /* --- what is refused ------------------------------------------------------------------------ */
+
+static bool is_value(const char *text)
+{
+    struct text_decimal d;
+    uint64_t n;
+
+    return text_decimal_round(text, strlen(text), TEXT_EXACT, &d) == 0 ||
+           text_time(text, strlen(text), &n) == 0;
+}
+
+/* All of them in one message, so that one more start is enough. */
+static int refused_say(struct csv_row *row, const bool *refused)
+{
+    char others[256] = "", maps[256] = "";
+    size_t others_bytes = 0, maps_bytes = 0;
+    unsigned first = 0;
+
+    while (first + 1 < row->cells && !refused[first])
+        first++;
+    assert(refused[first]);
+    for (unsigned i = first; i < row->cells; i++) {
+        const char *name = cell_name(row, i);
+
+        if (!refused[i])
+            continue;
+        if (i > first && others_bytes + strlen(name) + 8 < sizeof(others))
+            others_bytes += (size_t)snprintf(others + others_bytes, sizeof(others) - others_bytes,
+                                             "%s\"%s\"", others_bytes ? ", " : "; nor are ", name);
+        for (size_t j = 0; j < sizeof(usual) / sizeof(usual[0]); j++)
+            if (name_is(usual[j].name, strlen(usual[j].name), name, strlen(name)) &&
+                maps_bytes + strlen(name) + 32 < sizeof(maps))
+                maps_bytes +=
+                    (size_t)snprintf(maps + maps_bytes, sizeof(maps) - maps_bytes,
+                                     strchr(name, ' ') ? "%s --map \"%s=%s\"" : "%s --map %s=%s",
+                                     maps_bytes ? "" : " (perhaps", name, usual[j].field);
+    }
+    return csv_row_fail(row,
+                        ", column %u: \"%.60s\" is no field of an event%s. --map COLUMN=FIELD says "
+                        "what a column is%s%s; --other-columns skip leaves the rest out, and "
+                        "--other-columns keep makes attributes of it",
+                        first + 1, cell_name(row, first), others, maps, maps_bytes ? ")" : "");
+}
+
+static int json_say(struct csv_row *row)
+{
+    return csv_row_fail(row, ": this is JSON and no table; --json reads JSON lines");
+}
+
+/* Says what is wrong with a first line that names no column at all. */
+static int no_header_say(struct csv_row *row)
+{
+    const char *first = cell_name(row, 0);
+
+    if (*first == '{' || *first == '[')
+        return json_say(row);
+    for (unsigned i = 0; i < row->cells; i++)
+        if (is_value(cell_name(row, i)))
+            return csv_row_fail(
+                row,
+                ": no header, which names the columns: \"%.40s\" is a value. "
+                "Write a line with their names above it, or give them with --columns",
+                cell_name(row, i));
+    return 0;
+}
 
 static int maps_check(struct csv_row *row, const struct table_options *o)
 {
@@ -586,7 +632,7 @@ static bool has_only_names(const struct csv_row *row)
     unsigned names = 0;
 
     for (unsigned i = 0; i < row->cells; i++) {
-        if (csv_is_value(cell_name(row, i)) || isdigit((unsigned char)*cell_name(row, i)))
+        if (is_value(cell_name(row, i)) || isdigit((unsigned char)*cell_name(row, i)))
             return false;
         names += strlen(cell_name(row, i)) > 1;
     }
@@ -631,21 +677,26 @@ static void columns_order(struct csv_header *h)
         }
 }
 
-/* Finds out whether columns are fields of schemas. A table that has a plan has none. */
-static void bodies_find(struct csv_header *h, const struct csv_row *row,
-                        const struct table_options *o)
+/* Adds the options that the table needs to the error, of which rc says whether there is one. */
+static int needs_say(const struct csv_header *h, struct csv_row *row, const struct table_options *o,
+                     int rc)
 {
-    const struct schema_field *field;
-    char error[SCHEMA_ERROR_BYTES];
+    const char *const needs[] = {
+        h->has_day && !o->time_zone
+            ? "a column of days also needs --time-zone: the place of its clocks"
+            : NULL,
+        !h->has_type && !o->type ? "no column \"type\"; --type trade says what all rows are" : NULL
+    };
 
-    h->schema = o->type != NULL ? event_body_schema(o->type, strlen(o->type)) : o->schema;
-    h->is_bare = !h->is_export;
-    for (unsigned i = 0; i < row->cells; i++)
-        h->is_bare &= event_body_path(h->schema, cell_name(row, i), &field, error) == 0;
-    for (unsigned i = 0; i < row->cells + o->maps; i++)
-        h->has_bodies |= csv_name_is_of_body(
-            h->schema, i < row->cells ? cell_name(row, i) : o->map[i - row->cells].field);
-    h->is_bare &= h->has_bodies;
+    for (size_t i = 0; i < sizeof needs / sizeof *needs; i++) {
+        const size_t used = rc < 0 ? strlen(row->error) : 0;
+
+        if (needs[i] != NULL && rc < 0)
+            snprintf(row->error + used, row->error_bytes_max - used, "; and %s", needs[i]);
+        else if (needs[i] != NULL)
+            rc = csv_row_fail(row, ": %s", needs[i]);
+    }
+    return rc;
 }
 
 static int columns_take(struct csv_header *h, struct csv_row *row, const struct table_options *o)
@@ -655,12 +706,10 @@ static int columns_take(struct csv_header *h, struct csv_row *row, const struct 
 
     h->is_export = is_export(row);
     h->has_bars = has_bars(row, o);
-    if (!o->is_planned)
-        bodies_find(h, row, o);
     h->text = names_copy(row);
     if (!h->text)
         return -ENOMEM;
-    int rc = known ? 0 : csv_advise_no_header(row);
+    int rc = known ? 0 : no_header_say(row);
 
     if (rc == 0)
         rc = maps_check(row, o) ?: named_cells_find(h, row, o);
@@ -678,7 +727,7 @@ static int columns_take(struct csv_header *h, struct csv_row *row, const struct 
         return rc == -EINVAL ? below_look(h, row, o, known) : rc;
     columns_order(h);
     h->is_taken = true;
-    rc = csv_advise_needs(h, row, o, any ? csv_advise_refused(row, refused) : 0);
+    rc = needs_say(h, row, o, any ? refused_say(row, refused) : 0);
     return any ? below_look(h, row, o, known) : rc;
 }
 
@@ -702,7 +751,7 @@ int csv_header_read(struct csv_header *h, struct csv_row *row, const struct tabl
     if (rc == 0)
         return csv_row_fail(row, ": no header, which names the columns");
     if (rc == -EINVAL && row->lines.record_bytes > 0 && *row->lines.record == '{')
-        return csv_advise_json(row);
+        return json_say(row);
     return rc < 0 ? rc : columns_take(h, row, o);
 }
 

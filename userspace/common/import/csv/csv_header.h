@@ -44,11 +44,9 @@ struct csv_column {
     unsigned cell;
     const struct form_field *event;               /* a field of all events, or */
     const struct form_field *detail[CSV_DETAILS]; /* of some types, or */
-    const struct schema_field *body;              /* of a schema, or */
     char *key;                                    /* an attribute */
     enum csv_words words;
     bool is_size;
-    bool quotes_count; /* of a schema: "" is a text that is there, and empty */
     bool blanks_count; /* places in the text have a meaning */
 };
 
@@ -59,13 +57,11 @@ struct csv_header {
     unsigned symbol_cell[TABLE_SYMBOL_PARTS_MAX]; /* of table_options.symbol_part */
     unsigned only_cell[TABLE_ONLYS_MAX];
     bool has_type, has_day;
-    bool is_taken;               /* all columns were looked at, also if some are refused */
-    bool has_bars;               /* else columns such as `volume` are no fields */
-    bool is_export;              /* Sluice has written the table: event/rows.h */
-    const struct schema *schema; /* of the type of all rows, or NULL */
-    bool has_bodies, is_bare; /* columns are fields of schemas, and by bare names: event_body.h */
-    int verbatim_cell;        /* of an export: says that no text of the row has a guard; -1: none */
-    char *text;               /* all names, each terminated */
+    bool is_taken;     /* all columns were looked at, also if some are refused */
+    bool has_bars;     /* else columns such as `volume` are no fields */
+    bool is_export;    /* Sluice has written the table: event/rows.h */
+    int verbatim_cell; /* of an export: says that no text of the row has a guard; -1: none */
+    char *text;        /* all names, each terminated */
 };
 
 /* Reads it, and sets the row's separator. csv_header_fini() is due in any case. */
@@ -78,9 +74,6 @@ bool csv_name_is(const char *a, const char *b);
 const char *csv_name_field(const char *name);
 /* The same field itself; NULL also for an attribute or a day. */
 const struct form_field *csv_name_find(const char *name);
-
-/* Is it a path, or a bare name that only this schema has? `s` may be NULL. */
-bool csv_name_is_of_body(const struct schema *s, const char *name);
 
 /* The column's field, of the first type that has it; NULL if it is none. */
 const struct form_field *csv_column_field(const struct csv_column *c);

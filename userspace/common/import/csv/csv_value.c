@@ -12,7 +12,6 @@
 #include "base/output/formula_guard.h"
 #include "base/text.h"
 #include "base/utf8.h"
-#include "import/event_body.h"
 #include "import/event_form_private.h"
 #include "import/json/json_event.h"
 #include "import/undefined.h"
@@ -436,38 +435,15 @@ static int extra_take(struct form *f, const struct csv_column *c, const char *te
                     text, bytes);
 }
 
-/* A number is respelled in its cell, where it stays until the row is done. */
-static int body_take(struct csv_values *v, struct form *f, const struct csv_column *c, char *text,
-                     size_t bytes)
-{
-    const bool is_number = c->body->wire != WIRE_LENGTH && !schema_is_list(c->body);
-    struct number_style style =
-        v->options->decimal_comma ? (struct number_style){ .on = true, .mark = ',' } : v->numbers;
-    char number[NUMBER_BYTES_MAX];
-    int n = (int)bytes;
-
-    if (is_number && style.on && bytes <= sizeof number &&
-        (n = number_respell(&style, text, bytes, number)) >= 0)
-        memset(mempcpy(text, number, (size_t)n), ' ', bytes - (size_t)n);
-    if (n < 0 || (is_number && memchr(text, ',', (size_t)n) != NULL))
-        return form_fail(f, "\"%.*s\" is no number of this table; " NUMBER_STYLE_ADVICE,
-                         SHOWN(text, bytes));
-    return event_body_add(f, c->body,
-                          (struct body_given){ .value = { VALUE_TEXT, (uint32_t)n, text } });
-}
-
 int csv_value_take(struct csv_values *v, struct form *f, const struct csv_column *c, char *text,
                    size_t bytes, bool quoted)
 {
     int rc;
 
-    if (!c->blanks_count &&
-        !(quoted && (c->key || ((v->is_export || c->body) && csv_column_is_text(c)))))
+    if (!c->blanks_count && !(quoted && (c->key || (v->is_export && csv_column_is_text(c)))))
         blanks_trim(&text, &bytes);
     if (bytes == 0)
-        return quoted && c->quotes_count && c->body->schema->type == f->event.type
-                   ? body_take(v, f, c, text, 0)
-                   : 0;
+        return 0;
     if (formula_has_guard(text, bytes)) {
         v->notices |= v->is_export ? 0 : CSV_NOTICE_GUARD;
         text += v->guarded;
@@ -481,12 +457,10 @@ int csv_value_take(struct csv_values *v, struct form *f, const struct csv_column
                          "is not UTF-8: the table may be in an old code page; save it as UTF-8, or "
                          "convert it (iconv -f WINDOWS-1252 -t UTF-8, if that is the one)");
     text[bytes] = '\0';
-    if (strlen(text) != bytes && c->words != CSV_BODY_TEXT && !(c->body && v->is_export))
+    if (strlen(text) != bytes && c->words != CSV_BODY_TEXT)
         return form_fail(f, "has a NUL in it");
     if (c->event)
         rc = plain_set(v, f, c->event, &f->event, text, bytes);
-    else if (c->body)
-        rc = body_take(v, f, c, text, bytes);
     else if (c->key)
         rc = form_attribute_add(f, c->key, text);
     else if (c->words == CSV_DAY)

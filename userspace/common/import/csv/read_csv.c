@@ -42,7 +42,7 @@ static inline int column_take(struct read_csv *r, const struct csv_column *c)
 {
     const struct csv_cell *cell = &r->row.cell[c->cell];
 
-    if (c->cell >= r->row.cells || (cell->bytes == 0 && !c->quotes_count))
+    if (c->cell >= r->row.cells || cell->bytes == 0)
         return 0;
     const int joined = r->has_parts ? csv_parts_take(r, c) : 0;
 
@@ -509,7 +509,7 @@ int read_csv_init(struct read_csv *r, const struct input *in, const struct table
     columns_find(r);
     /* An export has no stray quotes, and a body in it may look like a row. */
     r->values.is_export = r->row.keeps_cr = r->header.is_export;
-    r->is_quick = !r->header.is_export && !r->header.has_bodies;
+    r->is_quick = !r->header.is_export;
     r->values.has_scales =
         csv_header_has(&r->header, "price_scale") || csv_header_has(&r->header, "size_scale");
     r->row.is_row = r->header.is_export || in->wide != NULL ? NULL : is_row;

@@ -10,7 +10,7 @@
  *   lines.c       encodings, ends of lines
  *   csv_row.c     quotes, separators, cells
  *   csv_wide.c    tables with columns for each ticker
- *   csv_header.c  which field a column is; csv_advice.c for one that is none
+ *   csv_header.c  which field a column is
  *   csv_value.c   how vendors write values
  *   csv_parts.c   values that stand in two columns
  *   csv_quick.c   the usual spellings, faster

@@ -55,12 +55,11 @@ enum table_rest { TABLE_REST_REFUSE, TABLE_REST_SKIP, TABLE_REST_KEEP };
 struct table_options {
     struct table_map map[TABLE_MAPS_MAX];
     unsigned maps;
-    const char *type, *symbol;   /* of rows that have none */
-    const struct schema *schema; /* without `type`: of the first row's type, or NULL */
-    const char *date;            /* of times of day: YYYY-MM-DD */
-    const char *time_zone;       /* of times that name none */
-    const char *columns;         /* their names, with commas, if the table has no header */
-    const char *bar_length;      /* of bars that have none */
+    const char *type, *symbol; /* of rows that have none */
+    const char *date;          /* of times of day: YYYY-MM-DD */
+    const char *time_zone;     /* of times that name none */
+    const char *columns;       /* their names, with commas, if the table has no header */
+    const char *bar_length;    /* of bars that have none */
     /* The columns whose values are appended to the symbol. */
     char symbol_part[TABLE_SYMBOL_PARTS_MAX][TABLE_NAME_BYTES];
     unsigned symbol_parts;

@@ -15,7 +15,6 @@
 #include "base/protobuf/event_details.h"
 #include "base/text.h"
 #include "base/utf8.h"
-#include "import/event_body.h"
 #include "import/event_form_private.h"
 #include "import/json/json_extra.h"
 
@@ -201,8 +200,17 @@ static const struct form_field *flat_find(const struct form_message *detail, con
     return field != NULL && form_is_scale(field) ? NULL : field;
 }
 
+/* Is the member a decoded message, which has the name of its event's type? */
+static bool is_message(const struct json_node *type, const struct json_node *value)
+{
+    return is(value, VALUE_OBJECT) && is(type, VALUE_TEXT) &&
+           strcmp(value->name, type->value.text) == 0 && strcmp(value->name, "attributes") != 0 &&
+           !json_extra_is_flat(value->name);
+}
+
 static bool is_flat(const struct json_tree *t, const struct json_node *object)
 {
+    const struct json_node *type = member_find(t, object, "type");
     bool flat = false;
 
     JSON_EACH (value, t, object) {
@@ -210,7 +218,7 @@ static bool is_flat(const struct json_tree *t, const struct json_node *object)
 
         if (form_detail_tag(name) || strcmp(name, "enrichment") == 0)
             return false;
-        flat = flat || is_added(name);
+        flat = flat || is_added(name) || is_message(type, value);
         for (pb_size_t tag = sluice_v1_Event_trade_tag; tag <= sluice_v1_Event_bar_tag; tag++)
             flat = flat || flat_find(form_detail(tag), name);
     }
@@ -263,68 +271,16 @@ static int flat_id_take(struct form *f, const struct form_field *field,
     return rc;
 }
 
-/* --- the fields of a schema ------------------------------------------------------------------- */
-
-/* Has an event of a user's type a member with this name? */
-static bool is_of_event(const char *name)
+/* An export has a body's decoded message beside it, under the type's name. */
+static int message_take(struct form *f, const struct json_tree *t, const struct json_node *object,
+                        const char *name)
 {
-    return form_find(&form_event, name) != NULL || flat_find(&form_custom, name) != NULL ||
-           json_extra_is_flat(name) || strcmp(name, "attributes") == 0 ||
-           strcmp(name, "custom") == 0;
-}
-
-/* Begins the body if the object has fields of its type's schema. Returns whether they are bare. */
-static bool body_begin(struct form *f, const struct json_tree *t, const struct json_node *object)
-{
-    const struct json_node *type = member_find(t, object, "type");
-    const struct schema *s = is(type, VALUE_TEXT) || is(type, VALUE_NUMBER)
-                                 ? event_body_schema(type->value.text, type->value.bytes)
-                             : f->given_type != NULL
-                                 ? event_body_schema(f->given_type, strlen(f->given_type))
-                                 : NULL;
-    const struct schema_field *field;
-    bool has_path = false, has_bare = false;
-
-    if (s == NULL)
-        return false;
-    JSON_EACH (n, t, object) {
-        has_path |= !is(n, VALUE_NULL) && event_body_path(s, n->name, &field, f->body.error) != 0;
-        has_bare |= !is_of_event(n->name) && event_body_bare(s, n->name) != NULL;
-    }
-    has_bare &= !has_path && member_find(t, object, "ingestionId") == NULL;
-    if (has_path || has_bare) {
-        f->event.type = (sluice_v1_EventType)s->type;
-        body_draft_init(&f->body, s);
-    }
-    return has_bare;
-}
-
-/* Returns 1 if the member is only the body's, 0 if it is also or only the event's, or -EINVAL. */
-static int body_member_take(struct form *f, const struct json_tree *t, const struct json_node *n,
-                            bool is_bare)
-{
-    const struct schema *s = f->body.schema;
-    const struct schema_field *field = NULL;
-    const bool is_own = is_of_event(n->name);
-    char error[SCHEMA_ERROR_BYTES];
-
-    if (is(n, VALUE_NULL))
+    if (member_find(t, object, "body") != NULL || member_find(t, object, "bodyBase64") != NULL)
         return 0;
-    if (is_bare)
-        field = body_field_at(s->field, n->name, error);
-    if (is_bare ? field == NULL && !is_own : event_body_path(s, n->name, &field, error) < 0)
-        return form_fail_as(f, FORM_FAULT_UNKNOWN, n->name, "%s", error);
-    if (field == NULL)
-        return 0;
-    if (is_own && !event_body_shares(form_find(&form_event, n->name)))
-        return form_fail_value(f, n->name,
-                               "may be the event's or its message's: write the message's fields "
-                               "inside \"%s\": {...}",
-                               schema_name(s));
-    return event_body_add(f, field, body_given_of(t, n)) ?: !is_own;
+    return form_fail_as(f, FORM_FAULT_UNKNOWN, name,
+                        "\"%.40s\" cannot be encoded: give the protobuf message in \"bodyBase64\"",
+                        name);
 }
-
-/* --- the flat event --------------------------------------------------------------------------- */
 
 static bool lacks_size(const struct form *f)
 {
@@ -340,8 +296,7 @@ static bool lacks_size(const struct form *f)
     return true;
 }
 
-static int flat_take(struct form *f, const struct json_tree *t, const struct json_node *object,
-                     bool is_bare)
+static int flat_take(struct form *f, const struct json_tree *t, const struct json_node *object)
 {
     const struct form_field *type = form_find(&form_event, "type");
     const struct json_node *named = member_find(t, object, "type");
@@ -354,13 +309,11 @@ static int flat_take(struct form *f, const struct json_tree *t, const struct jso
     JSON_EACH (value, t, object) {
         const char *name = value->name;
         const struct form_field *field = form_find(&form_event, name);
-        const int taken =
-            rc < 0 || f->body.schema == NULL ? rc : body_member_take(f, t, value, is_bare);
 
-        if (taken < 0)
-            return taken;
-        if (taken > 0 || is(value, VALUE_NULL) || is_added(name) || field == type ||
-            strcmp(name, JSON_EVENT_SCHEMA_ERROR) == 0 || (!field && json_extra_is_flat(name)))
+        if (rc < 0)
+            return rc;
+        if (is(value, VALUE_NULL) || is_added(name) || field == type ||
+            (!field && json_extra_is_flat(name)))
             continue;
         if (field && once_check(f, &form_event, field, &seen) < 0)
             return -EINVAL;
@@ -370,7 +323,9 @@ static int flat_take(struct form *f, const struct json_tree *t, const struct jso
             rc = field_take(f, field, &f->event, value);
         else if (strcmp(name, "attributes") == 0)
             rc = attributes_take(f, t, value);
-        else
+        else if (f->event.type > sluice_v1_EventType_OTHER && is_message(named, value))
+            rc = message_take(f, t, object, name);
+        else if (f->event.type <= sluice_v1_EventType_OTHER || strcmp(name, "schemaError") != 0)
             rc = flat_member_take(f, t, value, &seen_in_detail);
     }
     if (rc < 0 || form_finish(f) < 0)
@@ -389,10 +344,8 @@ static int event_take(struct form *f, const struct json_tree *t, struct json_sli
 
     if (!is(object, VALUE_OBJECT))
         return form_fail(f, "not a JSON object");
-    const bool is_bare = body_begin(f, t, object);
-
-    if (f->body.schema != NULL || is_flat(t, object))
-        return json_extra_take_flat(f, t, text) < 0 ? -EINVAL : flat_take(f, t, object, is_bare);
+    if (is_flat(t, object))
+        return json_extra_take_flat(f, t, text) < 0 ? -EINVAL : flat_take(f, t, object);
     extra = member_find(t, object, "extra");
     if (extra && !is(extra, VALUE_NULL) && json_extra_take_message(f, t, extra) < 0)
         return -EINVAL;

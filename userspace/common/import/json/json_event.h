@@ -19,8 +19,7 @@
 
 #include "import/event_form.h"
 
-#define JSON_LINE_BYTES_MAX     262144u
-#define JSON_EVENT_SCHEMA_ERROR "schemaError" /* a member of exports, which is skipped */
+#define JSON_LINE_BYTES_MAX 262144u
 
 int json_event_read(struct form *f, const char *text, size_t bytes);
 

@@ -11,7 +11,6 @@
 #include "base/text.h"
 #include "import/event_form_private.h"
 #include "import/json/quick_json_private.h"
-#include "schema/schemas.h"
 
 #define FIELD_OF(ID, json, KIND, number, ...) [number - 1] = ID,
 #define SCALE(Message, field, ID)             [sluice_v1_##Message##_##field##_tag - 1] = ID
@@ -111,8 +110,6 @@ static bool detail_find(struct quick_json *q, bool is_whole)
     const pb_size_t of_type = form_detail_of_type(q->type);
     uint64_t allowed = 0;
 
-    if ((named & (BIT(BODY) | BIT(BODY_BASE64))) == 0 && schemas_of_type(q->type) != NULL)
-        return false; /* a member such as `region` may be a field of the schema */
     if (q->flat && named != 0)
         q->detail = of_type;
     if (q->detail == 0)

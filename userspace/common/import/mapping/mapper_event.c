@@ -10,10 +10,8 @@
 #include "base/json/json_check.h"
 #include "import/csv/csv_value.h"
 #include "import/csv/row_id.h"
-#include "import/event_body.h"
 #include "import/event_form_private.h"
 #include "import/mapping/mapper_private.h"
-#include "schema/schemas.h"
 
 #define DIGEST_ID_BYTES 24u    /* hexadecimal digits */
 #define BOOK_BYTES_MAX  60000u /* that a node takes; the levels alone have fewer */
@@ -141,41 +139,6 @@ static const struct json_node *member_after(const struct mapper *x, const struct
         return json_node_at(&x->tree, n != NULL ? n->next : x->scope.record->first);
     n = n != NULL ? n + 1 : &x->cell[1];
     return n <= &x->cell[x->columns] ? n : NULL;
-}
-
-/* Makes the body of the members that are paths of a schema, unless the mapping gives a body. */
-__attribute__((noinline)) static int body_take(struct mapper *x, struct quick_json *q)
-{
-    const struct schema *s =
-        (q->seen & BIT(BODY)) == 0 && x->scope.record->value.kind == VALUE_OBJECT
-            ? schemas_of_type(q->type)
-            : NULL;
-    struct body_draft *d = &x->body;
-    const struct schema_field *field;
-    bool has_path = false;
-
-    if (s == NULL)
-        return 0;
-    body_draft_init(d, s);
-    for (const struct json_node *n = NULL; (n = member_after(x, n)) != NULL;) {
-        const int found = is_rest(x, n) ? event_body_path(s, n->name, &field, d->error) : 0;
-        const struct body_given cell = { .value = n->value };
-
-        if (found == 0 || !mapper_has_value(n) || (found > 0 && field->schema != s))
-            continue;
-        if (found < 0 ||
-            body_draft_add(d, field, x->is_table ? cell : body_given_of(&x->tree, n)) < 0)
-            return mapper_refuse(x, "", "%s", d->error);
-        mapper_use(x, n);
-        has_path = true;
-    }
-    if (has_path && body_draft_encode(d) < 0)
-        return mapper_refuse(x, "", "%s", d->error);
-    if (has_path) {
-        q->text[BODY] = (struct text){ (const char *)d->body, (uint32_t)d->bytes };
-        q->seen |= BIT(BODY);
-    }
-    return 0;
 }
 
 static int unknown_refuse(struct mapper *x)
@@ -536,7 +499,6 @@ static void detail_drop(struct draft *d)
 static int event_make(struct mapper *x, const struct mapping_case *k, struct draft *d)
 {
     if (mapper_fields_take(x, k) < 0 ||
-        (d->event.detail == sluice_v1_Event_custom_tag && body_take(x, &d->event) < 0) ||
         (x->mapping->rest != MAPPING_DROP || d->extra.envelope.at != NULL ? rest_take(x, &d->extra)
                                                                           : 0) < 0) {
         refused_note(x, k);

@@ -138,7 +138,6 @@ struct mapper {
     char held_texts[4096]; /* of x->held */
     uint32_t used;         /* members of the record that have become fields */
     const struct json_node *use[MAPPING_CASE_FIELDS_MAX * MAPPING_PARTS_MAX];
-    struct body_draft body; /* of the draft, if its type has a schema */
     struct draft drafts[2];
     char plain[MAPPER_RECORD_BYTES_MAX]; /* an item of DynamoDB, or a row, as an ordinary object */
     char rest[MAPPER_RECORD_BYTES_MAX];  /* the members that are kept */

@@ -19,16 +19,14 @@
 #include "base/protobuf/event_extra.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
-#include "import/csv/read_csv.h"
-#include "import/event_body.h"
 #include "import/json/json_event.h"
 #include "import/json/quick_json.h"
 #include "import/mapping/mapping_rows.h"
 #include "ingest/stages/stages.h"
 
 /* Two full sides of an order book, each level with three members, and all others have fewer. The
- * parser would take long to find out what is wrong with more, so only `extra` and the message
- * of a schema may have them. */
+ * parser would take long to find out what is wrong with more. Only `extra`, and the decoded
+ * message beside a body, may have them. */
 #define EVENT_COMMAS_MAX (2 * EVENT_LEVELS_MAX * 3 + 700)
 #define GZIP_WINDOW_BITS (15 + 16) /* the largest window; zlib's header is not taken */
 #define ID_TAG           (sluice_v1_Event_id_tag << 3 | WIRE_LENGTH)
@@ -62,6 +60,38 @@ struct reading {
     bool is_shipper;
     uint32_t newlines, counted; /* line_of() has found so many newlines in so many bytes */
 };
+
+enum http_media http_media_of(struct http_text content_type)
+{
+    static const struct {
+        const char *name;
+        enum http_media media;
+    } known[] = {
+        { "application/json", MEDIA_JSON },
+        { "application/x-ndjson", MEDIA_NDJSON },
+        { "application/ndjson", MEDIA_NDJSON },
+        { "application/jsonl", MEDIA_NDJSON },
+        { "application/x-protobuf", MEDIA_PROTOBUF },
+        { "application/protobuf", MEDIA_PROTOBUF },
+        { "text/csv", MEDIA_CSV },
+    };
+    struct http_text type = http_without_parameters(content_type);
+
+    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
+        if (http_text_is_name(type, known[i].name))
+            return known[i].media;
+    }
+    return MEDIA_UNKNOWN;
+}
+
+enum http_coding http_coding_of(struct http_text content_encoding)
+{
+    if (content_encoding.at == NULL || http_text_is_name(content_encoding, "identity"))
+        return CODING_NONE;
+    return http_text_is_name(content_encoding, "gzip")   ? CODING_GZIP
+           : http_text_is_name(content_encoding, "zstd") ? CODING_ZSTD
+                                                         : CODING_UNKNOWN;
+}
 
 /* --- memory --------------------------------------------------------------------------------- */
 
@@ -162,6 +192,24 @@ static bool unzstd(struct http_reader *r, const uint8_t **body, size_t *bytes,
 
 /* --- events --------------------------------------------------------------------------------- */
 
+struct http_event_names http_event_names(struct slice event)
+{
+    struct wire w = wire_init(event.data, event.bytes);
+    struct http_event_names names = { 0 };
+    struct slice value;
+    uint32_t number;
+
+    while (wire_next_bytes(&w, &number, &value.data, &value.bytes)) {
+        if (number == sluice_v1_Event_source_tag)
+            names.source = value;
+        else if (number == sluice_v1_Event_id_tag)
+            names.id = value;
+        if (names.id.data != NULL && names.source.data != NULL)
+            break;
+    }
+    return names;
+}
+
 /* Adds an event whose bytes stay where they are. */
 static bool event_add(struct reading *x, const uint8_t *data, size_t bytes)
 {
@@ -207,53 +255,6 @@ static size_t id_make(const struct reading *x, uint32_t n, char ret[HTTP_KEY_BYT
     assert(n < 10000000);
     *at++ = '/';
     return (size_t)(text_uint64_put(at, n) - ret);
-}
-
-/* Adds the event that is in the form. */
-static bool form_add(struct reading *x)
-{
-    struct http_reader *r = x->r;
-    sluice_v1_Event_id_t *id = &r->form.event.id;
-    uint8_t *to = r->events + r->used;
-
-    if (id->size == 0 && x->key.bytes > 0)
-        id->size = (pb_size_t)id_make(x, x->ret->n, (char *)id->bytes);
-    const ssize_t n = form_encode(&r->form, to, r->events_bytes_max - r->used);
-
-    if (n < 0)
-        return no_room(x);
-    r->used += (size_t)n;
-    return event_add(x, to, (size_t)n);
-}
-
-/* Reads a table with the fields of schemas. Only an export may have built-in types beside them,
- * because their columns need the checks of a mapping. */
-static bool bodies_read(struct reading *x, const uint8_t *body, size_t bytes)
-{
-    const struct input in = { .file = fmemopen((void *)(uintptr_t)body, bytes, "r") };
-    struct read_csv csv = { 0 };
-    int rc = in.file != NULL
-                 ? read_csv_init(&csv, &in, &(struct table_options){ .unended_last = true })
-                 : -ENOMEM;
-    bool is_plain = !csv.header.has_bodies;
-
-    while (rc >= 0 && !is_plain && (rc = read_csv_next(&csv, &x->r->form)) > 0 && form_add(x))
-        is_plain = !csv.header.is_export && x->r->form.event.type < SETTINGS_CUSTOM_MIN;
-    if (rc == -ENOMEM) {
-        refuse(x->ret, 503, "there is no memory for a table");
-    } else if (is_plain) {
-        refuse(x->ret, 415,
-               "text/csv needs the parameter format, unless the rows are of types with a schema, "
-               "in columns such as execution.qty");
-    } else if (rc < 0) {
-        x->ret->event = x->ret->n + 1;
-        x->ret->line = (uint32_t)csv.row.line_number;
-        refuse(x->ret, 400, "%.500s", csv.error);
-    }
-    read_csv_fini(&csv);
-    if (in.file != NULL)
-        fclose(in.file);
-    return x->ret->status == 0;
 }
 
 /* --- mappings ------------------------------------------------------------------------------- */
@@ -429,13 +430,19 @@ static bool object_read(struct reading *x, const char *text, size_t bytes, size_
         if (span.commas > EVENT_COMMAS_MAX &&
             (span.commas > EVENT_BYTES_MAX / 2 ||
              (!memmem(text + begin, *at - begin, "\"extra\"", 7) &&
-              !event_body_is_named(text + begin, *at - begin))))
+              !memmem(text + begin, *at - begin, "\"body", 5))))
             return wrong_event(x, text, begin, "has more members than an event can have");
         if (*at - begin >= JSON_LINE_BYTES_MAX)
             return wrong_event(x, text, begin, "the event is longer than 256 KiB, or has no end");
         if (json_event_read(f, text + begin, *at - begin) < 0)
             return wrong_form(x, text, begin);
-        return form_add(x);
+        if (f->event.id.size == 0) {
+            memcpy(f->event.id.bytes, id, id_bytes);
+            f->event.id.size = (pb_size_t)id_bytes;
+        }
+        n = form_encode(f, to, cap);
+        if (n < 0)
+            return no_room(x);
     }
     r->used += (size_t)n;
     return event_add(x, to, (size_t)n);
@@ -783,8 +790,6 @@ void http_events_read(struct http_reader *r, const struct http_form *form, const
         good = mapped_read(&x, (enum http_media)form->media, body, bytes);
     else if (good && form->media == MEDIA_PROTOBUF)
         good = protobuf_read(&x, body, bytes);
-    else if (good && form->media == MEDIA_CSV)
-        good = bodies_read(&x, body, bytes);
     else if (good)
         good = json_read(&x, (const char *)body, bytes, (enum http_media)form->media);
     if (good && (form->is_shipper || form->generation > 0))

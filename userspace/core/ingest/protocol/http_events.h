@@ -4,7 +4,6 @@
  *   application/json                an event, or a list of events
  *   application/x-ndjson            events, one after the other
  *   application/x-protobuf          an Event or an EventBatch, told apart as in a datagram
- *   text/csv                        a table with the fields of schemas
  *
  * With a mapping (import/mapping/), the body is JSON in any of these ways whatever its type says,
  * or a table if the mapping or the type text/csv says so.
@@ -25,7 +24,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/protobuf/wire.h"
 #include "import/event_form.h"
 #include "import/mapping/mapper.h"
 #include "import/mapping/mapping_set.h"
@@ -34,9 +32,12 @@
 
 #define HTTP_KEY_BYTES_MAX 56u /* of Idempotency-Key, so that an id made of it fits */
 
-/* Only a mapping reads MEDIA_UNKNOWN. */
+/* Only a mapping reads those from MEDIA_UNKNOWN on. */
 enum http_media { MEDIA_JSON, MEDIA_NDJSON, MEDIA_PROTOBUF, MEDIA_UNKNOWN, MEDIA_CSV };
 enum http_coding { CODING_NONE, CODING_GZIP, CODING_ZSTD, CODING_UNKNOWN };
+
+enum http_media http_media_of(struct http_text content_type);
+enum http_coding http_coding_of(struct http_text content_encoding);
 
 /* How a body has to be read. */
 struct http_form {
@@ -97,23 +98,6 @@ void http_events_read(struct http_reader *r, const struct http_form *form, const
 struct http_event_names {
     struct slice source, id;
 };
-
-static inline struct http_event_names http_event_names(struct slice event)
-{
-    struct wire w = wire_init(event.data, event.bytes);
-    struct http_event_names names = { 0 };
-    struct slice value;
-    uint32_t number;
-
-    while (wire_next_bytes(&w, &number, &value.data, &value.bytes)) {
-        if (number == sluice_v1_Event_source_tag)
-            names.source = value;
-        else if (number == sluice_v1_Event_id_tag)
-            names.id = value;
-        if (names.id.data != NULL && names.source.data != NULL)
-            break;
-    }
-    return names;
-}
+struct http_event_names http_event_names(struct slice event);
 
 #endif

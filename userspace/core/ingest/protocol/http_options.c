@@ -15,38 +15,6 @@
 
 #define GENERATION_MAX 999999999u /* as for `sluice send` */
 
-static enum http_media media_of(struct http_text content_type)
-{
-    static const struct {
-        const char *name;
-        enum http_media media;
-    } known[] = {
-        { "application/json", MEDIA_JSON },
-        { "application/x-ndjson", MEDIA_NDJSON },
-        { "application/ndjson", MEDIA_NDJSON },
-        { "application/jsonl", MEDIA_NDJSON },
-        { "application/x-protobuf", MEDIA_PROTOBUF },
-        { "application/protobuf", MEDIA_PROTOBUF },
-        { "text/csv", MEDIA_CSV },
-    };
-    struct http_text type = http_without_parameters(content_type);
-
-    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
-        if (http_text_is_name(type, known[i].name))
-            return known[i].media;
-    }
-    return MEDIA_UNKNOWN;
-}
-
-static enum http_coding coding_of(struct http_text content_encoding)
-{
-    if (content_encoding.at == NULL || http_text_is_name(content_encoding, "identity"))
-        return CODING_NONE;
-    return http_text_is_name(content_encoding, "gzip")   ? CODING_GZIP
-           : http_text_is_name(content_encoding, "zstd") ? CODING_ZSTD
-                                                         : CODING_UNKNOWN;
-}
-
 static bool durability_take(struct http_exchange *x, struct http_text value)
 {
     x->durability = http_text_is_name(value, "region")   ? sluice_v1_Durability_REGION
@@ -221,8 +189,8 @@ unsigned http_options_take(struct worker *w, struct connection *c, struct http_e
     x->is_noted = status != 0;
     if (status != 0)
         return status;
-    x->form.media = (uint8_t)media_of(http_header(r, HEADER_CONTENT_TYPE));
-    x->form.coding = (uint8_t)coding_of(http_header(r, HEADER_CONTENT_ENCODING));
+    x->form.media = (uint8_t)http_media_of(http_header(r, HEADER_CONTENT_TYPE));
+    x->form.coding = (uint8_t)http_coding_of(http_header(r, HEADER_CONTENT_ENCODING));
     while (http_query_next(&rest, &name, &value)) {
         if (mapping_option_find(name) >= 0) {
             x->query_at = (uint32_t)((const uint8_t *)r->query.at - connection_in(w, c));
@@ -246,7 +214,7 @@ unsigned http_options_take(struct worker *w, struct connection *c, struct http_e
         return 400;
     *ret_error = "Content-Type has to be application/json, application/x-ndjson or "
                  "application/x-protobuf, and Content-Encoding gzip or zstd, if there is one";
-    if ((x->form.media == MEDIA_UNKNOWN && x->form.format[0] == '\0') ||
+    if ((x->form.media >= MEDIA_UNKNOWN && x->form.format[0] == '\0') ||
         x->form.coding == CODING_UNKNOWN)
         return 415;
     if (r->body == BODY_LENGTH && r->body_bytes > w->config->http.body_bytes_max) {

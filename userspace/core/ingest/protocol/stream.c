@@ -32,7 +32,6 @@
 #include "ingest/transport/reports.h"
 #include "ingest/transport/sender.h"
 #include "net/frame.h"
-#include "schema/schemas.h"
 #include "base/audit/notes.h"
 
 #define PROTOCOL 1u
@@ -51,7 +50,6 @@ static void put_types(sluice_v1_Welcome *m, const struct settings *settings)
         if (settings->name[t][0] == '\0')
             continue;
         name->type = t;
-        name->has_schema = schemas_of_type(t) != NULL;
         memcpy(name->name, settings->name[t], sizeof name->name);
         m->types_count++;
     }
@@ -68,12 +66,10 @@ static bool is_left_to_sender(const struct named_mapping *format)
            mapping_vendor_names(format->name, names, sizeof names) > 1;
 }
 
-/* Returns 0, or the ErrorCode to end with. */
-static int send_welcome(struct worker *w, struct connection *c, const sluice_v1_Hello *hello)
+static void send_welcome(struct worker *w, struct connection *c, const sluice_v1_Hello *hello)
 {
     const struct named_mapping *format =
         mapping_set_find(w->stages.admission->mappings, hello->format);
-    const struct schema *schema = schemas_of_type(hello->schema_of);
     sluice_v1_Welcome m = sluice_v1_Welcome_init_zero;
     uint8_t frame[sluice_v1_Welcome_size + 2 * FRAME_LENGTH_BYTES_MAX + 1];
     ssize_t n;
@@ -93,17 +89,13 @@ static int send_welcome(struct worker *w, struct connection *c, const sluice_v1_
     m.cluster_id.size = 16;
     memcpy(m.cluster_id.bytes, w->cluster_id, 16);
     _Static_assert(sizeof m.mapping > MAPPING_TEXT_BYTES_MAX, "a mapping fits");
-    _Static_assert(sizeof m.schema > SCHEMA_BYTES_MAX, "a schema fits");
-    if (schema != NULL && schema_write(m.schema, schema) < 0)
-        return sluice_v1_ErrorCode_ERROR_NOT_READY;
-    if (schema == NULL && format != NULL && !is_left_to_sender(format))
+    if (format != NULL && !is_left_to_sender(format))
         snprintf(m.mapping, sizeof m.mapping, "%s", format->text);
     if (hello->types_wanted)
         put_types(&m, &w->stages.admission->settings);
     n = frame_put_welcome(frame, sizeof frame, &m);
     assert(n > 0);
     connection_write(w, c, frame, (size_t)n);
-    return 0;
 }
 
 static void send_pong(struct worker *w, struct connection *c, uint64_t nonce)
@@ -150,7 +142,8 @@ static int take_hello(struct worker *w, struct connection *c, const struct frame
     c->reads = hello.reads;
     c->held_wanted = hello.held_wanted;
     c->state = CONN_OPEN;
-    return send_welcome(w, c, &hello);
+    send_welcome(w, c, &hello);
+    return 0;
 }
 
 static int take_ping(struct worker *w, struct connection *c, const struct frame *f)

@@ -202,13 +202,21 @@ __attribute__((noinline)) static unsigned extra_check(const struct stages *s,
     return REASON(REASON_NONE);
 }
 
-__attribute__((noinline)) static bool custom_valid(struct event *ev)
+/* A mapping puts the members of a JSON message into `extra`, where no query for the schema's fields
+ * would find them. So an event without Custom does not fit, either. */
+__attribute__((noinline)) static bool body_valid(struct event *ev)
 {
     const struct schema *schema = schemas_of_type(ev->type);
-    const struct body_cell body = { ev->custom.body.bytes, ev->custom.body.data };
 
+    if (schema == NULL)
+        return true;
+    if (ev->detail == 0) {
+        ev->custom.check = (struct body_check){ .fault = BODY_MISSING, .field = schema->field };
+        return false;
+    }
     ev->custom.check = (struct body_check){ 0 };
-    return schema == NULL || body_check(&ev->custom.check, schema->field, body);
+    return body_check(&ev->custom.check, schema->field,
+                      (struct body_cell){ ev->custom.body.bytes, ev->custom.body.data });
 }
 
 static bool detail_valid(struct event *ev)
@@ -222,10 +230,8 @@ static bool detail_valid(struct event *ev)
         return orderbook_valid(&ev->orderbook);
     case sluice_v1_Event_bar_tag:
         return bar_valid(&ev->bar);
-    case sluice_v1_Event_custom_tag:
-        return custom_valid(ev);
     default:
-        return true;
+        return body_valid(ev);
     }
 }
 
@@ -269,8 +275,7 @@ static unsigned event_check(const struct stages *s, struct event *ev)
     if (ev->traceparent.bytes != 0 && ev->traceparent.bytes != TRACE_BYTES)
         return REASON(VALUE_OUT_OF_RANGE);
     if (!detail_valid(ev))
-        return ev->detail == sluice_v1_Event_custom_tag ? REASON(BODY_INVALID)
-                                                        : REASON(VALUE_OUT_OF_RANGE);
+        return ev->type >= SETTINGS_CUSTOM_MIN ? REASON(BODY_INVALID) : REASON(VALUE_OUT_OF_RANGE);
     return timestamp_check(c, ev, ev->receive_time_ns, s->history);
 }
 

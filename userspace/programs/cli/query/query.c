@@ -85,7 +85,7 @@ int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end, bo
     rc = cli_finish(CLI_OK);
     if (rc == CLI_OK && e < 0)
         return cli_error(CLI_REFUSED, "the output cannot be written: %s", strerror(-e));
-    if (end->misfits != 0 || (!is_written && o->export != NULL && export_misfits(o->export) != 0))
+    if (end->has_misfits || (!is_written && o->export != NULL && export_has_misfits(o->export)))
         warn_of_misfits();
     if (rounded > 0)
         fprintf(stderr,

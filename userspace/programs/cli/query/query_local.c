@@ -151,7 +151,7 @@ static sluice_v1_QueryEnd end_of(const struct query_result *result)
                                  .bar_warnings = result->bar_warnings,
                                  .withdrawn = result->withdrawn,
                                  .withdrawal = result->withdrawal,
-                                 .misfits = result->has_misfits,
+                                 .has_misfits = result->has_misfits,
                                  .gaps = result->gaps };
 }
 

@@ -14,7 +14,6 @@
 
 #include "base/clock.h"
 #include "cli/common/cli.h"
-#include "cli/load/cluster_schemas.h"
 #include "base/text.h"
 #include "cli/common/profile.h"
 #include "cli/common/reach.h"
@@ -557,8 +556,6 @@ static int run(const struct send_options *o)
     } else if (send_load_is_refused(r->load)) {
         send_load_print_replacement(r->load);
     }
-    if (cluster_schemas_state() == CLUSTER_SCHEMAS_FAILED && (o->dry_run || rc == SEND_BAD_INPUT))
-        send_error(0, "%s has not answered, so the input was read without any schema", o->address);
     send_tcp_close(r->tcp);
     send_udp_close(r->udp);
     send_replace_close(r->replace);

@@ -55,6 +55,7 @@
 #include "import/file/unpack.h"
 #include "import/json/read_json.h"
 #include "import/multicast/capture.h"
+#include "schema/body.h"
 
 #define SEND_BATCH_EVENTS_MAX 1000u
 #define SEND_BATCH_BYTES_MAX                                                                       \

@@ -10,14 +10,10 @@
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
 #include "base/text_fault.h"
-#include "cli/load/cluster_schemas.h"
-#include "cli/send/send_tcp.h"
-#include "client/format.h"
 #include "import/mapping/mapping_set.h"
 
 int send_events_open(struct send_events *e, const struct send_options *o)
 {
-    struct sluice_options client;
     int rc;
 
     e->options = o;
@@ -26,10 +22,6 @@ int send_events_open(struct send_events *e, const struct send_options *o)
     e->form.base64_ids = o->base64_ids;
     e->form.numbers = o->numbers;
     e->form.round = o->round;
-    e->form.given_type = o->table.type;
-    send_client_options(&client, o);
-    if (o->from != SEND_FROM_GENERATOR && !o->udp)
-        cluster_schemas_from(&client, send_is_interrupted);
     if (o->from != SEND_FROM_GENERATOR)
         return send_files_check(e);
     rc = generate_open(&e->generate, &o->generate);
@@ -262,15 +254,6 @@ static unsigned mapped_notices(const struct send_events *e)
     return notices;
 }
 
-/* Were the schemas needed when no node answered? Fields may then have been taken for attributes. */
-static bool lacks_schemas(const struct send_events *e)
-{
-    uint64_t types;
-
-    return cluster_schemas_state() == CLUSTER_SCHEMAS_FAILED && e->tcp != NULL &&
-           sluice_types_with_schemas(e->tcp->client, &types) && types != 0;
-}
-
 static int event_append(struct send_events *e, struct send_batch *batch)
 {
     if (e->generate)
@@ -283,9 +266,6 @@ static int event_append(struct send_events *e, struct send_batch *batch)
     batch->keeps_old_ids = e->keeps_old_ids;
     int rc = form_read(e, batch);
 
-    if (lacks_schemas(e))
-        return text_fail(e->error, sizeof e->error, -EILSEQ,
-                         "no node has answered when the schemas were needed: send it again");
     if (rc <= 0)
         return rc;
     if (e->json.written > 0) {

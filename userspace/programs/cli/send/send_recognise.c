@@ -13,7 +13,6 @@
 
 #include "base/format_rest.h"
 #include "cli/common/cli.h"
-#include "import/event_body.h"
 #include "import/event_form_private.h"
 #include "import/file/column_names.h"
 #include "import/mapping/mapping_set.h"
@@ -386,30 +385,6 @@ static int names_check(struct send_events *e)
     return 0;
 }
 
-/* A table with the fields of a schema needs no plan, since its columns say what they are. Returns
- * whether this is one, and then completes its options. */
-static bool bodies_take(struct send_events *e)
-{
-    struct table_options *o = &e->plan->options;
-    const struct survey *s = &e->plan->survey;
-    const int type_column = survey_find(s, "type"), time = survey_find(s, "timestamp");
-    const char *type = o->type ?: type_column >= 0 ? s->column[type_column].first : "";
-    const struct schema *schema = event_body_schema(type, strlen(type));
-    bool has_bodies = false;
-
-    for (unsigned i = 0; i < s->columns + o->maps; i++)
-        has_bodies |= csv_name_is_of_body(schema, i < s->columns ? s->column[i].name
-                                                                 : o->map[i - s->columns].field);
-    if (!has_bodies)
-        return false;
-    o->schema = schema;
-    o->row_ids |= !e->plan->keeps_ids;
-    if (time >= 0 && (s->column[time].first_kinds & SURVEY_EPOCH) != 0 && !o->has_time_unit)
-        e->form.time_unit = s->column[time].unit;
-    say(e, ": the fields of a schema");
-    return true;
-}
-
 static int table_recognise(struct send_events *e)
 {
     struct plan *p = e->plan;
@@ -460,8 +435,6 @@ static int table_recognise(struct send_events *e)
     }
     if (names_check(e) < 0)
         return -EINVAL;
-    if (bodies_take(e))
-        return 1;
     e->is_planned = true;
     if (plan_settle(p, l) < 0)
         return p->survey.records == 0 && plan_column(p, "timestamp") != NULL && has_no_rows(e)
@@ -482,23 +455,22 @@ static bool is_own_json(struct send_events *e, size_t at)
     const struct layout *l = &e->layout;
     const struct survey *s = &e->plan->survey;
     const struct table_options *o = &e->options->table;
-    const bool needs_plan = o->symbol_parts > 0 || o->onlys > 0 || o->bar_time == TABLE_BAR_END;
     unsigned names = 0;
     size_t bytes;
 
     survey_json(&e->plan->survey, l, at, o);
+    if (o->symbol_parts > 0 || o->onlys > 0 ||
+        o->bar_time == TABLE_BAR_END) /* only a plan can do these */
+        return false;
     for (const struct survey_column *c = s->column; c < s->column + s->columns; c++) {
         if (strcmp(c->name, "timestamp") == 0 && (c->first_kinds & SURVEY_EPOCH) != 0 &&
-            !o->has_time_unit && !needs_plan)
+            !e->options->table.has_time_unit)
             e->form.time_unit = c->unit;
         names += strcmp(c->name, "type") == 0 || strcmp(c->name, "source") == 0 ||
                  strcmp(c->name, "id") == 0;
     }
     for (unsigned i = 0; i < RECORDS_TRIED && (bytes = layout_record(l, &at)) > 0; i++) {
-        const bool is_good = json_event_read(&e->form, l->text + at - bytes, bytes) == 0;
-
-        /* A plan would put a schema's fields into `extra`, so even wrong ones are read here. */
-        if ((is_good && !needs_plan) || e->form.body.schema != NULL)
+        if (json_event_read(&e->form, l->text + at - bytes, bytes) == 0)
             return true;
     }
     form_reset(&e->form);
@@ -681,10 +653,6 @@ static int json_recognise(struct send_events *e)
         return rc;
     if (!is_own_json(e, (size_t)at) && (e->plan->survey.records > 0 || !l->is_list))
         return plain_json_take(e);
-    if (e->form.body.schema != NULL && e->options->table_option != NULL &&
-        strcmp(e->options->table_option, "type") != 0)
-        return refuse(e, "is JSON with the fields of a schema, to which --%s does not apply",
-                      e->options->table_option);
     say(e, ": Sluice's own form");
     return 1;
 }

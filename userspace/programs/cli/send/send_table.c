@@ -3,8 +3,6 @@
  */
 #include "cli/send/send.h"
 
-#include <string.h>
-
 #include "cli/common/cli.h"
 
 static int take(void *options, const char *name, const char *value)
@@ -12,7 +10,7 @@ static int take(void *options, const char *name, const char *value)
     struct send_options *o = options;
     const char *wrong = table_option_set(&o->table, name, value);
 
-    if (!o->table_option || strcmp(o->table_option, "type") == 0)
+    if (!o->table_option)
         o->table_option = name;
     return wrong ? cli_usage("--%s: \"%s\" %s", name, value ? value : "", wrong) : 0;
 }
@@ -73,10 +71,6 @@ int send_table_check(struct send_options *o)
         generate_parse_mix(&o->generate, o->table.type) == 0)
         return 0;
     if (!o->table_option || o->from == SEND_FROM_CSV || o->recognises || o->format != NULL)
-        return 0;
-    /* With --json, it is the type of objects that have the fields of a schema. */
-    if (o->from == SEND_FROM_JSON && strcmp(o->table_option, "type") == 0 &&
-        form_detail_tag(o->table.type) == 0)
         return 0;
     return cli_usage("--%s is for --csv", o->table_option);
 }

@@ -18,7 +18,6 @@
 
 #include "base/clock.h"
 #include "base/private_file.h"
-#include "cli/load/cluster_schemas.h"
 #include "cli/print/print_event.h"
 #include "cli/send/send_load.h"
 #include "cli/send/send_tcp.h"
@@ -411,12 +410,12 @@ int send_tcp_type(void *tcp, const char *name)
     return type;
 }
 
-/* Once the cluster has a name or a schema for its type, a second start would take the line for an
- * event, and count it among the stored ones. */
+/* Once the cluster has a name for its type, a second start would take the line for an event, and
+ * count it among the stored ones. */
 void send_tcp_bad_line(struct send_tcp *t, uint64_t ordinal)
 {
     pthread_mutex_lock(&t->mutex);
-    if (t->lacks_type || cluster_schemas_state() != CLUSTER_SCHEMAS_UNASKED)
+    if (t->lacks_type)
         is_missing(t, ordinal);
     pthread_mutex_unlock(&t->mutex);
 }

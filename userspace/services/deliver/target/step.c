@@ -16,7 +16,6 @@
 #include "deliver/message/attributes.h"
 #include "deliver/target/attempt.h"
 #include "proto/event.pb.h"
-#include "schema/body_encode.h"
 #include "schema/schemas.h"
 
 #define TAG(field)             sluice_v1_Event_##field##_tag
@@ -29,7 +28,6 @@ _Static_assert(sizeof TARGET_LOG_SOURCE - 1 + TARGET_RULE_BYTES <=
 struct step {
     struct delivery_event made[TARGET_BATCH_MAX];
     struct delivery_event *original[TARGET_BATCH_MAX]; /* of each one */
-    struct body_draft body;
 };
 
 /* The number of rules in a row that have led to an event; 0: no rule has made it. */
@@ -93,25 +91,8 @@ static void head_put(struct target *t, const struct delivery_event *e, unsigned 
     field_copy(t, TAG(symbol));
 }
 
-/* Replaces the JSON in t->text by the body that it describes. */
-static bool body_encode(struct target *t, const struct schema *schema)
-{
-    struct body_draft *d = &((struct step *)t->state)->body;
-    const struct body_given json = { .value = { VALUE_TEXT, (uint32_t)t->text.bytes,
-                                                t->text.at ?: "" } };
-
-    body_draft_init(d, schema);
-    if (body_draft_add(d, schema->field, json) < 0 || body_draft_encode(d) < 0)
-        return false;
-    t->text.bytes = 0;
-    buffer_put(&t->text, d->body, d->bytes);
-    return true;
-}
-
-/* The event of an earlier step keeps its body, so that the last step still has the first event.
- * Returns as event_put(). */
-static const char *custom_put(struct target *t, struct delivery_event *e,
-                              const struct schema *of_type)
+/* The event of an earlier step keeps its body, so that the last step still has the first event. */
+static bool custom_put(struct target *t, struct delivery_event *e)
 {
     static const char *const json_schema[EVENT_SHAPES] = { "sluice.event.json",
                                                            "sluice.envelope.json",
@@ -123,19 +104,17 @@ static const char *custom_put(struct target *t, struct delivery_event *e,
 
     if (!own && steps_of(e) > 0 && t->view.detail == TAG(custom)) {
         field_copy(t, TAG(custom));
-        return NULL;
+        return true;
     }
     t->text.bytes = 0;
     if ((own ? template_render(&t->o->body, &t->values, &t->text)
              : template_put_event(&t->text, &t->view, t->spec->shape)) < 0)
-        return "the event cannot be read";
-    if (of_type != NULL && !body_encode(t, of_type))
-        return "the target's `body` is not JSON that fits the schema of its type";
+        return false;
     buffer_put_field(&t->out, TAG(custom), NULL,
                      3 + strlen(schema) + wire_varint_bytes(t->text.bytes) + t->text.bytes);
     buffer_put_field(&t->out, sluice_v1_Custom_schema_tag, schema, strlen(schema));
     buffer_put_field(&t->out, sluice_v1_Custom_body_tag, t->text.at, t->text.bytes);
-    return NULL;
+    return true;
 }
 
 static void attributes_put(struct target *t, size_t end_max)
@@ -187,20 +166,17 @@ static const char *result_event_put(struct target *t, struct delivery_event *e, 
 static const char *event_put(struct target *t, struct delivery_event *e, unsigned type)
 {
     const size_t end_max = t->out.bytes + ATTRIBUTES_EVENT_BYTES_MAX;
-    const struct schema *schema = schemas_of_type(type);
-    const char *refused;
 
     _Static_assert(TARGET_STEPS_MAX == 16, "as the sentence says");
     if (steps_of(e) >= TARGET_STEPS_MAX)
         return "16 rules in a row have passed the event on, so they may form a loop";
-    if (schema != NULL && t->o->body.part == NULL)
-        return "the type has a schema, so the target needs a `body` with its fields as JSON";
+    if (schemas_of_type(type) != NULL)
+        return "the target's type has a schema, and a rule cannot encode its message";
     if (e->result != NULL && t->o->body.part == NULL)
         return result_event_put(t, e, type);
     head_put(t, e, type);
-    refused = custom_put(t, e, schema);
-    if (refused != NULL)
-        return refused;
+    if (!custom_put(t, e))
+        return "the event cannot be read";
     field_copy(t, TAG(traceparent));
     attributes_put(t, end_max);
     return t->out.bytes > end_max ? "the new event would have more than 16 KiB" : NULL;
@@ -252,9 +228,7 @@ static void log_send(struct target *t, struct delivery *d, struct target_outcome
     const int type = t->host->type_number(t->host->arg, t->spec->log_type);
 
     if (type < 0) {
-        attempt_fail(ret,
-                     "there is no type %s: name it with sluice config set type.%s NUMBER, or with "
-                     "sluice schema set",
+        attempt_fail(ret, "there is no type %s: name it with sluice config set type.%s NUMBER",
                      t->spec->log_type, t->spec->log_type);
         return;
     }

@@ -165,7 +165,7 @@ static void account(struct live_query *q, const struct query_result *done, uint6
     q->end.expired += done->expired;
     q->end.gaps += done->gaps;
     q->end.withdrawn += done->withdrawn;
-    q->end.misfits |= done->has_misfits;
+    q->end.has_misfits |= done->has_misfits;
     q->end.withdrawal = done->withdrawal ?: q->end.withdrawal;
     q->end.late = done->late;
     q->end.full = done->full;

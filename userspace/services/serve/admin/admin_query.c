@@ -154,7 +154,7 @@ static void end_file(struct admin_query *q)
     _Static_assert(sizeof end->output_error == EXPORT_ERROR_BYTES, "the sentence fits");
     snprintf(end->output_error, sizeof end->output_error, "%s", export_error(q->export));
     end->rounded = export_rounded(q->export);
-    end->misfits |= export_misfits(q->export);
+    end->has_misfits |= export_has_misfits(q->export);
     if (query->result < 0 || query->is_unconfirmed)
         return;
     export_note_end(q->export, end);

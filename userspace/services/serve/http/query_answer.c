@@ -197,7 +197,7 @@ static void make_slice(struct query_stream *q)
     if (e == 0)
         live_query_slice(&q->query, &ask->log, ask->parts, &q->task.stop, &sink);
     pass_hole(q);
-    q->query.end.misfits |= export_misfits(q->export);
+    q->query.end.has_misfits |= export_has_misfits(q->export);
     if (!q->begun)
         q->query.end.gaps = live_query_gaps(&q->query);
     if (e == 0 && q->query.result == 0 && !q->query.more) {
@@ -318,7 +318,7 @@ static const char *list_warnings(const struct query_stream *stream, const char *
         codes[n++] = "doubtful-book";
     if (q->end.withdrawal != 0)
         codes[n++] = "withdrawn";
-    if (q->end.misfits != 0)
+    if (q->end.has_misfits)
         codes[n++] = "misfits";
     if (q->date_doubt != DATE_IS_SURE)
         codes[n++] = q->date_doubt == DATE_IS_AMBIGUOUS ? "ambiguous-date" : "unread-date";

@@ -255,9 +255,9 @@ const char *export_error(const struct export *x) { return x->error; }
 
 uint64_t export_rounded(const struct export *x) { return x->rounded; }
 
-uint64_t export_misfits(const struct export *x)
+bool export_has_misfits(const struct export *x)
 {
-    return x->events != NULL ? event_batch_misfits(x->events) : x->text.has_misfits;
+    return x->events != NULL ? event_batch_misfits(x->events) > 0 : x->text.has_misfits;
 }
 
 /* Counts and bars have no fields. A book or a latest event is made of several events. */
@@ -355,7 +355,7 @@ void export_note_end(struct export *x, const sluice_v1_QueryEnd *end)
     add_note(x, "sluice.withdrawal", end->withdrawal);
     add_note(x, "sluice.withdrawn", end->withdrawn);
     add_note(x, "sluice.stale", end->is_stale);
-    add_note(x, "sluice.misfits", end->misfits != 0 || export_misfits(x) != 0);
+    add_note(x, "sluice.misfits", end->has_misfits || export_has_misfits(x));
 }
 
 int export_end(struct export *x, bool is_complete)

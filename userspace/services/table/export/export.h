@@ -75,7 +75,7 @@ int export_end(struct export *x, bool is_complete);
 const char *export_error(const struct export *x);
 /* The number of events with a rounded value. */
 uint64_t export_rounded(const struct export *x);
-/* The number of events so far in which a column is null because the body does not fit. */
-uint64_t export_misfits(const struct export *x);
+/* Has a column had no value so far, because a body does not fit its schema? */
+bool export_has_misfits(const struct export *x);
 
 #endif

@@ -10,6 +10,7 @@
 #include "cluster/wire/peer_frame.h"
 #include "daemon/answer/rule/asked.h"
 #include "deliver/message/template.h"
+#include "deliver/rule_event.h"
 #include "event/event_envelope.h"
 #include "schema/evolve.h"
 #include "schema/schemas.h"
@@ -66,7 +67,7 @@ static uint32_t unused_number(struct asked *a, const struct settings *s)
 
     settings_init(&fresh);
     cluster_status(a->p->cluster, &status);
-    for (uint32_t t = SETTINGS_CUSTOM_MIN; t < SETTINGS_TYPES; t++) {
+    for (uint32_t t = SETTINGS_CUSTOM_MIN; t < ALARM_EVENT_TYPE; t++) {
         if (!s->known[t] && schemas_of_type(t) == NULL && status.events_by_type[t] == 0 &&
             s->retention_type_days[t] == 0 && s->durability[t] == fresh.durability[t] &&
             memcmp(&s->policy.type[t], &fresh.policy.type[t], sizeof s->policy.type[t]) == 0)
@@ -97,6 +98,9 @@ static int find_type(struct asked *a, struct revision *c, uint32_t chosen)
                             "a type with a schema cannot be called %s, because events or templates "
                             "have the field %s: choose another name",
                             name, hidden);
+    if (type == ALARM_EVENT_TYPE)
+        return asked_refuse(a, -EINVAL, "the events of alarms have the number %u: choose another",
+                            type);
     if (is_named && type != (uint32_t)known)
         return asked_refuse(a, -EINVAL, "the type %s has the number %d, not %u", name, known, type);
     if (is_named && strcmp(c->settings.name[known], name) == 0)
