@@ -36,6 +36,7 @@ No event in them expires, and they have no certificates, so they do not age.
     homes          a node that knows where its directory lay, with its bucket and its table
     grants         three nodes, of which the last has a token in its file that the first has removed
     unfinished     a flow with more unfinished executions than the offsets of its lanes can list
+    bodies         a node with a schema, and a pack whose stripe has the fields of its bodies
     schemas        a schema and a deleted one in a checkpoint, and a change after it
     dismissed      a dismissed gap in a checkpoint, and another one after it
     withdrawn      withdrawals in a checkpoint, and another one and an undo after it
@@ -954,6 +955,19 @@ def schemas(target: str) -> None:
     pack("schemas", home, expected, target)
 
 
+def bodies(target: str) -> None:
+    home = os.path.join(WORK, "bodies")
+    with kept_node(home, 1, {"node.id": 1, "log.pack_after_s": 0, "log.segment_age_s_max": 1}) as node:
+        keep_events(node)
+        firm = schema_rig.Proto()
+        number = firm.register(node)
+        stored(node.port, [schema_rig.event(number, schema_rig.execution(firm, n), "e%d" % n) for n in range(300)],
+               host=node.host)
+        wait_until(lambda: 2 in archive_rig.pack_versions(node.data), "a pack has a stripe")
+        expected = contents(node)
+    pack("bodies", home, expected, target)
+
+
 def spilled(target: str) -> None:
     cluster = KeptCluster("spilled", 3, write=True)
     cluster.start()
@@ -1118,7 +1132,7 @@ def make(target: str, *parts: str) -> None:
                   audit, editions, saved, claims, three, regions, packed_regions, secret_regions, commands,
                   cluster_commands, requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups,
                   skips, rollbacks, fixed, long_list, spilled, reopened, reopened_stream, heartbeats, joining, paused,
-                  protocol, dismissed, settled, loads, schemas, stripes, configuration):
+                  protocol, dismissed, settled, loads, schemas, bodies, stripes, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

@@ -436,6 +436,15 @@ def test_schemas(commit: str, has_checkpoint: bool) -> None:
     assert node.json("schema", "set", "deleted", schema_rig.Proto().descriptors, "Leg")["revision"] == 3
 
 
+@released("bodies.tar.xz")
+def test_bodies(commit: str) -> None:
+    """a stripe with the fields of bodies gives back its events, and a scan finds them by a field"""
+    home, expected = unpacked(commit, "bodies")
+    with kept_node(home, 1) as node:
+        holds(node, expected)
+        assert lines(node, "query", "--count", "--where", '{"execution.qty": [{"numeric": [">=", 300]}]}') == [{"events": 100}]
+
+
 @released("flows.tar.xz")
 def test_flows(commit):
     """a mapping, a flow and its traces come from a checkpoint, or from the log alone, and both go on working"""
