@@ -3,6 +3,7 @@
 The tests of the individual routes validate their responses, too: see the users of openapi.py.
 """
 import re
+import tempfile
 import time
 
 import jsonschema
@@ -60,12 +61,16 @@ def test_every_field_of_an_event():
     expect_equal(ask("/ingest", events).json()["accepted"], len(events), "accepted")
     own = ev.Event(type=ev.TRADE, source="feed-1", id=b"own", timestamp_ns=time.time_ns(), trade=ev.Trade(price=1))
     stored(node.port, [own.SerializeToString() + b"\xa0\x06\x01"])
+    ask("/ingest", [{**NEWS, "timestamp": time.time_ns(), "bodyBase64": "CgFh"}])  # the only body that will fit
+    with tempfile.NamedTemporaryFile("w", suffix=".proto") as file:
+        print('syntax = "proto3"; message News { string title = 1; }', file=file, flush=True)
+        node.cli("schema", "set", "news", file.name)
     targets = ("/events?barrier=true&as-sent=true", "/events?times=ms", "/events?with-quote=true", "/latest",
                "/book?symbol=AAPL")
     seen = {field for target in targets for event in ask(target).json()["events"] for field in event}
-    expect_equal(seen, set(SCHEMAS["Event"]["properties"]), "fields")
+    expect_equal(seen, {*SCHEMAS["Event"]["properties"], "news"}, "fields")
     columns = ask("/events?format=csv").text.splitlines()[0].split(",")
-    expect_equal(set(columns) - seen, {"verbatim"}, "columns of CSV that are no described fields")
+    expect_equal(set(columns) - seen, {"verbatim", "news.title"}, "columns of CSV that are no described fields")
     for query in "type=trade&conditions=none", "type=trade&conditions=none&vwap=true", "type=quote", "type=bar":
         expect(ask("/bars?" + query).json()["bars"], "bars with", query)
 

@@ -162,7 +162,7 @@ refuses() { # refuses PATTERN OPTION...
 }
 refuses "the range ends .* before it begins" --from 10:05 --to 10:00
 refuses "is no time" --from 25:00
-refuses "takes type, symbol, source or minute, not 'symbl'" --group-by symbl
+refuses "minute, or a field like execution.account, not 'symbl'" --group-by symbl
 refuses "give one of --count, --group-by and --bars" --count --bars 1m
 refuses "'AAPL' has no option before it, like --symbol AAPL" AAPL
 refuses "'price > 1' is neither a file nor a pattern" --where 'price > 1'

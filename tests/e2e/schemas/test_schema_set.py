@@ -154,7 +154,8 @@ def test_a_type_gets_a_number_that_was_never_used() -> None:
         assert own.json("schema", "set", "fresh", path, "--dry-run")["number"] == 67
         assert own.json("schema", "list") == {"schemas": []} and b"fresh" not in own.cli("config", "get").stdout
         assert [own.json("schema", "set", name, path, *more)["number"] for name, *more in (
-            ("fresh",), ("named",), ("chosen", "--number", "127"), ("chosen",))] == [67, 64, 127, 127]
+            ("fresh",), ("named",), ("chosen", "--number", "126"), ("chosen",))] == [67, 64, 126, 126]
+        assert b"alarms have the number 127" in own.cli("schema", "set", "more", path, "--number", "127", code=4).stderr
         assert own.json("config", "get", "type.fresh")[0]["value"] == "67"
         assert b"has the number 67" in own.cli("schema", "set", "fresh", path, "--number", "70", code=4).stderr
         assert b"named fresh already" in own.cli("schema", "set", "more", path, "--number", "67", code=4).stderr

@@ -208,8 +208,8 @@ static void vectors_give_the_same_file_as_single_events(void **state)
         assert_true(export_end(one.export, true) == 0 && export_end(many.export, true) == 0);
         assert_int_equal(one.out.bytes, many.out.bytes);
         assert_memory_equal(one.out.at, many.out.at, one.out.bytes);
-        assert_int_equal(export_misfits(one.export), export_misfits(many.export));
-        assert_int_equal(export_misfits(one.export) > 0, r.odd_one_in > 0);
+        assert_int_equal(export_has_misfits(one.export), r.odd_one_in > 0);
+        assert_int_equal(export_has_misfits(many.export), r.odd_one_in > 0);
         close_writer(&one);
         close_writer(&many);
     }
@@ -229,29 +229,31 @@ static void a_column_that_vectors_cannot_fill_asks_for_the_body(void **state)
     }
 }
 
-static void each_damaged_body_is_a_row_and_is_counted_if_it_does_not_fit(void **state)
+static void each_damaged_body_is_a_row_and_is_reported_if_it_does_not_fit(void **state)
 {
     static struct writer w;
     struct source r = { { 98 }, 200 };
+    unsigned with_misfits = 0;
     struct body b;
 
-    for (unsigned round = 0; round < 2; round++) {
-        uint64_t misfits = 0;
+    for (unsigned round = 0; round < 1000; round++) {
+        bool has_misfits = false;
 
         open_writer(&w, round, NULL);
-        for (unsigned row = 0; row < 10000; row++) {
+        for (unsigned row = 0; row < (round < 2 ? 10000 : 2); row++) {
             make_body(&b, &r);
-            b.data[sample_below(&r.random, b.bytes)] ^= (uint8_t)(1u << row % 8);
-            misfits += !body_check(&(struct body_check){ 0 }, schema->field,
-                                   (struct body_cell){ b.bytes, b.data });
+            b.data[sample_below(&r.random, b.bytes)] ^= (uint8_t)(1u << (round / 2 + row) % 8);
+            has_misfits |= !body_check(&(struct body_check){ 0 }, schema->field,
+                                       (struct body_cell){ b.bytes, b.data });
             assert_int_equal(export_event(w.export, event_of(b.data, b.bytes), NULL), 0);
         }
         assert_int_equal(export_end(w.export, true), 0);
-        /* Arrow also counts the times that it cannot hold. */
-        assert_in_range(export_misfits(w.export), misfits, round % 2 ? misfits + 1000 : misfits);
-        assert_in_range(misfits, 1000, 9000);
+        /* Arrow also reports the times that it cannot hold. */
+        assert_in_range(export_has_misfits(w.export), has_misfits, has_misfits || round % 2);
+        with_misfits += has_misfits;
         close_writer(&w);
     }
+    assert_in_range(with_misfits, 100, 900);
 }
 
 /* --- batches ---------------------------------------------------------------------------------- */
@@ -337,7 +339,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(vectors_give_the_same_file_as_single_events),
         cmocka_unit_test(a_column_that_vectors_cannot_fill_asks_for_the_body),
-        cmocka_unit_test(each_damaged_body_is_a_row_and_is_counted_if_it_does_not_fit),
+        cmocka_unit_test(each_damaged_body_is_a_row_and_is_reported_if_it_does_not_fit),
         cmocka_unit_test(the_summary_orders_unsigned_numbers_and_has_no_bounds_with_nan),
         cmocka_unit_test(a_field_keeps_its_room_only_while_it_uses_it),
     };
