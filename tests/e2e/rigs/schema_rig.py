@@ -50,7 +50,8 @@ class Proto:
         with open(self.descriptors, "rb") as f:
             for file in descriptor_pb2.FileDescriptorSet.FromString(f.read()).file:
                 self.pool.Add(file)
-        self.factory = None if hasattr(message_factory, "GetMessageClass") else message_factory.MessageFactory(self.pool)
+        is_new = hasattr(message_factory, "GetMessageClass")
+        self.factory = None if is_new else message_factory.MessageFactory(self.pool)
 
     def __getitem__(self, message: str) -> Any:
         """Google's class for the message with this full name."""
@@ -58,7 +59,10 @@ class Proto:
         return self.factory.GetPrototype(found) if self.factory else message_factory.GetMessageClass(found)
 
     def register(self, node: Node, name: str = "execution", message: str = "firm.Execution", *more: str) -> int:
-        """Returns the type's number."""
+        """Returns the type's number. New types get 64, 65 and so on, unless `more` has options."""
+        named = {s["key"]: int(s["value"]) for s in node.json("config", "get") if s["key"].startswith("type.")}
+        if not more and "type." + name not in named:
+            more = "--number", str(min(set(range(64, 127)) - set(named.values())))
         return node.json("schema", "set", name, self.descriptors, message, *more)["number"]
 
 

@@ -64,9 +64,9 @@ def test_refusals() -> None:
                 r = wire.Receipt.FromString(answer := udp.recv(2000))
                 expect(len(answer) <= len(asked) and len(r.exceptions) == n and r.exceptions[0].detail == SENTENCE, r)
         for n in (1, 1000):
-            answer = post(url, batch_bytes([bad] * n), "application/x-protobuf")
-            first = answer.json()["events"][0]
-            expect_equal((answer.status_code, first["reason"], first["detail"]), (400, "body_invalid", SENTENCE), "HTTP")
+            reply = post(url, batch_bytes([bad] * n), "application/x-protobuf")
+            first = reply.json()["events"][0]
+            expect_equal((reply.status_code, first["reason"], first["detail"]), (400, "body_invalid", SENTENCE), "HTTP")
         row = {"type": "execution", "source": "oms", "id": "raw", "timestamp": NOW, "bodyBase64": "CgH/"}
         rejects = os.path.join(WORK, "rejects")
         expect(SENTENCE in send(node, json.dumps(row), "--rejects", rejects, code=1), "send names the field")
@@ -100,14 +100,15 @@ def test_each_fault() -> None:
         number = firm.register(node, "t", "M")
         with node.stream() as s:
             r = s.batch([event(number, body, "e%d" % n) for n, (body, _) in enumerate(cases)])
-        expect_equal({x.position: x.detail for x in r.exceptions}, {n: said for n, (_, said) in enumerate(cases) if said},
-                     "the sentences")
+        expect_equal({x.position: x.detail for x in r.exceptions},
+                     {n: said for n, (_, said) in enumerate(cases) if said}, "the sentences")
 
 
 def test_follower() -> None:
     """a follower names the field, too, and a long path loses its beginning"""
     long = "a" * 60
-    firm = Proto('syntax = "proto3"; package firm; message In { bool %s = 1; } message Execution { In %s = 1; }' % (long, long))
+    firm = Proto('syntax = "proto3"; package firm; message In { bool %s = 1; } message Execution { In %s = 1; }'
+                 % (long, long))
     cluster = Cluster("follower", 3, tls=False)
     cluster.start()
     cluster.init(1)
@@ -130,9 +131,8 @@ def test_fields_in_place_of_a_body() -> None:
         Proto().register(node)
         row = json.dumps({"type": "execution", "source": "oms", "id": "e", "timestamp": NOW, "execution": {"qty": 1}})
         table = "type,source,id,timestamp,account\nexecution,oms,e,%s,A\n" % NOW
-        for text, options in ((row, []), (row, ["--json", "FILE"]), (row, ["--format", "open"]),
-                              (table, ["--other-columns", "keep"])):
-            said = send(node, text, *options, code=None)
+        for text, options in ((row, ""), (row, "--json FILE"), (row, "--format open"), (table, "--other-columns keep")):
+            said = send(node, text, *options.split(), code=None)
             expect("protobuf message" in said, options, said)
         for query in "", "?format=open":
             answer = post(url, row, "application/json", query)
@@ -147,11 +147,13 @@ def test_exports() -> None:
     with Node("exports", http__listen=url) as node:
         number, orders = firm.register(node), order.register(node, "order", "firm.Order")
         make = firm["firm.Execution"]
-        messages = [execution(firm, 1), make(), make(account="=1+2", order_id="'=x", price=float("-inf"), side=-7, trader=0),
-                    make(account=' a,"b"\r\n\0 ', leg={}, sent={"seconds": -62135596800}, qty=-2**63), later(qty=1, new="n"),
-                    make(fills=[1] * 16000)]
+        messages = [execution(firm, 1), make(),
+                    make(account="=1+2", order_id="'=x", price=float("-inf"), side=-7, trader=0),
+                    make(account=' a,"b"\r\n\0 ', leg={}, sent={"seconds": -62135596800}, qty=-2**63),
+                    later(qty=1, new="n"), make(fills=[1] * 16000)]
         events = [event(number, m, "e%d" % n) for n, m in enumerate(messages)] + [trade("oms", b"t")] + [
-            event(orders, order["firm.Order"](**fields), "o%d" % n) for n, fields in enumerate([{"note": ""}, {"qty": 1}])]
+            event(orders, order["firm.Order"](**fields), "o%d" % n)
+            for n, fields in enumerate([{"note": ""}, {"qty": 1}])]
         stored(node.port, events)
         for options in ["csv"], ["csv", "--verbatim"], ["json"]:
             text = node.cli("query", "--format", *options).stdout.decode()

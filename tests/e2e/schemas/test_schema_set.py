@@ -111,21 +111,22 @@ def test_the_limits_can_be_reached() -> None:
 def test_files_and_names_of_messages() -> None:
     main = file_with('\ufeffsyntax = "proto3";\r\npackage p;\r\nimport "lib/leg.proto";\r\n'
                      'import "google/protobuf/timestamp.proto";\r\n'
-                     "message Order { q.Leg leg = 1; google.protobuf.Timestamp at = 2; }\r\nmessage Leg { bool b = 1; }",
-                     "-my orders.proto")
+                     "message Order { q.Leg leg = 1; google.protobuf.Timestamp at = 2; }\r\n"
+                     "message Leg { bool b = 1; }", "-my orders.proto")
     library = os.path.dirname(os.path.dirname(
         file_with('syntax = "proto3"; package q; message Leg { double price = 1; }', "lib/leg.proto")))
     assert "lib/leg.proto" in refusal("set", "orders", main, "Order", code=2)
     for name in "p.Order", ".p.Order", "Order":
         assert node.json("schema", "set", "orders", main, name, "-I", library)["revision"] == 1
-    for name, words in (("Leg",), "messages: q.Leg, p.Leg"), ((), "q.Leg, p.Order, p.Leg"), (("Ordr",), "p.Order"):
-        assert words in refusal("set", "orders", main, *name, "-I", library, code=2)
+    for names, words in (("Leg",), "messages: q.Leg, p.Leg"), ((), "q.Leg, p.Order, p.Leg"), (("Ordr",), "p.Order"):
+        assert words in refusal("set", "orders", main, *names, "-I", library, code=2)
 
     alone = os.path.join(WORK, "alone.desc")
     subprocess.run(["protoc", "-I", library, "-I", os.path.dirname(main), "-o", alone, main], check=True)
     assert "orders.leg is a q.Leg, which the descriptor set lacks: give protoc --include_imports" in refusal(
         "set", "orders", alone, "Order", code=2)
-    for content, words in ((FIRM, "nor a descriptor set"), (b"", "no message"), (bytes(9 << 20), "at most 8 MiB")):
+    for content, words in ((FIRM.encode(), "nor a descriptor set"), (b"", "no message"),
+                           (bytes(9 << 20), "at most 8 MiB")):
         assert words in refusal("set", "orders", file_with(content, "x.desc"), code=2)
     done = subprocess.run([BIN + "/sluice", "schema", "set", "orders", main], capture_output=True, text=True,
                           env={"PATH": WORK, "SLUICE_SOCKET": node.socket}, check=False)
@@ -146,19 +147,21 @@ def test_images_and_editions() -> None:
 def test_a_type_gets_a_number_that_was_never_used() -> None:
     path = message("bool b = 1;")
     with Node("numbers") as own:
-        own.set("type.named", "64")
-        own.set("type.gone", "65")
-        stored(own.port, [event(65, b"", "1")])
+        assert own.json("schema", "set", "fresh", path, "--dry-run")["number"] == 74  # by its name, in each release
+        own.set("type.named", "74")
+        own.set("type.gone", "75")
+        stored(own.port, [event(75, b"", "1")])
         own.set("type.gone", "")
-        own.set("admit.66", "drop")
-        assert own.json("schema", "set", "fresh", path, "--dry-run")["number"] == 67
+        own.set("admit.76", "drop")
+        assert own.json("schema", "set", "fresh", path, "--dry-run")["number"] == 77
         assert own.json("schema", "list") == {"schemas": []} and b"fresh" not in own.cli("config", "get").stdout
         assert [own.json("schema", "set", name, path, *more)["number"] for name, *more in (
-            ("fresh",), ("named",), ("chosen", "--number", "126"), ("chosen",))] == [67, 64, 126, 126]
+            ("fresh",), ("named",), ("chosen", "--number", "126"), ("chosen",))] == [77, 74, 126, 126]
+        assert own.json("schema", "set", "t32", path)["number"] == 64  # its name gives 126, too
         assert b"alarms have the number 127" in own.cli("schema", "set", "more", path, "--number", "127", code=4).stderr
-        assert own.json("config", "get", "type.fresh")[0]["value"] == "67"
-        assert b"has the number 67" in own.cli("schema", "set", "fresh", path, "--number", "70", code=4).stderr
-        assert b"named fresh already" in own.cli("schema", "set", "more", path, "--number", "67", code=4).stderr
+        assert own.json("config", "get", "type.fresh")[0]["value"] == "77"
+        assert b"has the number 77" in own.cli("schema", "set", "fresh", path, "--number", "70", code=4).stderr
+        assert b"named fresh already" in own.cli("schema", "set", "more", path, "--number", "77", code=4).stderr
         assert b"has a schema" in own.cli("config", "set", "type.fresh", "", code=4).stderr
         own.cli("schema", "delete", "fresh", "--yes")
         own.set("type.fresh", "")
@@ -183,7 +186,8 @@ ENUM = "enum E { %s } E e = 1;"
      ["t.a changes from bool to repeated bool", "t.b changes from bool to optional bool"]),
     (("bool a = 1; int32 b = 2;", "bool a = 1;"), ["t.b is removed; stored events keep their values"]),
     (("bool a = 1; int32 b = 2;", "bool a = 1;", "bool a = 1; int64 b = 2;"), ["t.b is back, as int64"]),
-    (("bool a = 1;", "bool b = 1;", "bool b = 1; bool a = 2;"), ["t.b loses its former name a", "t.a is added, as bool"]),
+    (("bool a = 1;", "bool b = 1;", "bool b = 1; bool a = 2;"),
+     ["t.b loses its former name a", "t.a is added, as bool"]),
     (("bool a = 1;", "oneof o { bool a = 1; bool b = 2; }"), ["t.a joins a oneof", "t.b is added, as bool"]),
     (("oneof o { bool a = 1; bool b = 2; }", "oneof o { bool a = 1; }", "oneof o { bool a = 1; bool b = 2; }"),
      ["t.b is back, as bool"]),

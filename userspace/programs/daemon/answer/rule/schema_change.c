@@ -59,15 +59,30 @@ static const char *hidden_by(const char *name)
     return NULL;
 }
 
-/* The lowest number that has never had an event, and has no name and no settings; or 0. */
+/* FNV-1a. It must never change, so that all releases give a name the same number. */
+static uint32_t hash_name(const char *name)
+{
+    uint32_t hash = 2166136261u;
+
+    for (; *name != '\0'; name++)
+        hash = (hash ^ (uint8_t)*name) * 16777619u;
+    return hash;
+}
+
+/* A number that has never had an event, and has no name and no settings; or 0. The search begins
+ * at the name's hash, so that clusters and histories seldom give one number to different types. */
 static uint32_t unused_number(struct asked *a, const struct settings *s)
 {
+    const uint32_t numbers = ALARM_EVENT_TYPE - SETTINGS_CUSTOM_MIN;
+    const uint32_t first = hash_name(a->request->name) % numbers;
     struct cluster_status status;
     struct settings fresh;
 
     settings_init(&fresh);
     cluster_status(a->p->cluster, &status);
-    for (uint32_t t = SETTINGS_CUSTOM_MIN; t < ALARM_EVENT_TYPE; t++) {
+    for (uint32_t i = 0; i < numbers; i++) {
+        const uint32_t t = SETTINGS_CUSTOM_MIN + (first + i) % numbers;
+
         if (!s->known[t] && schemas_of_type(t) == NULL && status.events_by_type[t] == 0 &&
             s->retention_type_days[t] == 0 && s->durability[t] == fresh.durability[t] &&
             memcmp(&s->policy.type[t], &fresh.policy.type[t], sizeof s->policy.type[t]) == 0)
