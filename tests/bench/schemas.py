@@ -39,8 +39,9 @@ def details(firm: Proto) -> Iterator[tuple[bytes, bytes]]:
         m, size, cents = execution(firm, n), rng.randrange(1, 100_000), rng.randrange(10_000, 50_000)
         m.qty, m.price, m.order_id = size, cents / 100, "%016x" % rng.getrandbits(64)
         own = ev.Event(custom=ev.Custom(body=m.SerializeToString()))
-        t = ev.Event(trade=ev.Trade(price=cents, price_scale=2, size=size, venue=m.account, conditions="@ FT", sequence=n,
-                                    aggressor=m.side, currency="USD", venue_timestamp_ns=m.sent.ToNanoseconds()))
+        t = ev.Event(trade=ev.Trade(price=cents, price_scale=2, size=size, venue=m.account, conditions="@ FT",
+                                    sequence=n, aggressor=m.side, currency="USD",
+                                    venue_timestamp_ns=m.sent.ToNanoseconds()))
         t.trade.trade_id = m.order_id.ljust(min(64, own.ByteSize() - t.ByteSize() - 2), "0")
         yield t.SerializeToString(), own.SerializeToString()
 
@@ -85,14 +86,16 @@ def questions(kind: str) -> dict[str, list[str]]:
 def seconds_of(node: Node, kind: str, words: list[str]) -> float:
     with open(os.memfd_create("answer"), "wb") as out:
         begin = time.monotonic()
-        subprocess.run([BIN + "/sluice", "query", "--socket", node.socket, "--type", kind, *words], stdout=out, check=True)
+        subprocess.run([BIN + "/sluice", "query", "--socket", node.socket, "--type", kind, *words],
+                       stdout=out, check=True)
         return time.monotonic() - begin
 
 
 def main() -> None:
     firm = Proto()
     pairs = list(details(firm))
-    frames = {"trade": frames_of(ev.TRADE, [t for t, _ in pairs]), "execution": frames_of(NUMBER, [e for _, e in pairs])}
+    frames = {"trade": frames_of(ev.TRADE, [t for t, _ in pairs]),
+              "execution": frames_of(NUMBER, [e for _, e in pairs])}
     best: dict[tuple[str, str], float] = {}
     for run in range(PAIRS):
         for kind in COLUMNS:

@@ -187,10 +187,10 @@ write("frame", "client-hello", b"\0" + framed(hello))
 write("frame", "client-batch", b"\0" + framed(body))
 write("frame", "client-stream", b"\0" + framed(hello) + framed(body) + framed(ping))
 write("frame", "client-ack", b"\0" + framed(wire.ClientFrame(ack=wire.Ack(position="1-42-7"))) * 2)
-part = wire.FeedRange(stream="x/A/trades", first=1, last=9, from_ns=5, to_ns=7)
-covered = wire.FeedReport(request=1, source="x", state={"name": "x", "error": "\x1b"}, ranges=[part])
+span = wire.FeedRange(stream="x/A/trades", first=1, last=9, from_ns=5, to_ns=7)
+covered = wire.FeedReport(request=1, source="x", state={"name": "x", "error": "\x1b"}, ranges=[span])
 write("frame", "client-report", b"\0" + framed(wire.ClientFrame(feed_report=covered)))
-write("frame", "server-answer", b"\1" + framed(wire.ServerFrame(feed_answer={"result": 1, "gaps": [part]})))
+write("frame", "server-answer", b"\1" + framed(wire.ServerFrame(feed_answer={"result": 1, "gaps": [span]})))
 write("gaps", "report", struct.pack("<II72x", 1, 5) + framed(covered))
 
 receipt = wire.Receipt(

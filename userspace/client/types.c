@@ -65,7 +65,8 @@ int sluice_type(struct sluice_client *c, const char *name)
     rc = c->stats.connects > 0 ? -ENOENT : -ENOTCONN;
     if (rc == -ENOENT && strcasecmp(name, "bar") == 0) /* unless a user's type has that name */
         rc = sluice_v1_EventType_BAR;
-    rc = own_type(c, name) ?: rc;
+    if (own_type(c, name) != 0)
+        rc = own_type(c, name);
     pthread_mutex_unlock(&c->mutex);
     return rc;
 }

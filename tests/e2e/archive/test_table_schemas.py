@@ -81,8 +81,8 @@ def test_earlier_events() -> None:
         typed = Look(node)
         expect_equal(list(typed.columns), [*plain.columns, "schema_error", "execution"], "the columns")
         expect_equal((typed.values, typed.errors, typed.rewritten(plain)),
-                     ({"fits": ("A", 5, "NONE")}, {"bad": "execution.account is not UTF-8"}, ["bad", "fits"]),
-                     "the rows")
+                     ({"fits": ("A", 5, "NONE"), "bad": (None, 0, "NONE")}, {"bad": "execution.account is not UTF-8"},
+                      ["bad", "fits"]), "the rows")
         node.cli("schema", "delete", "execution", "--yes")
         deleted = Look(node)
         expect_equal((list(deleted.columns), deleted.errors), ([*plain.columns, "schema_error"], {}), "the deletion")

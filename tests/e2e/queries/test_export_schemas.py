@@ -110,7 +110,8 @@ def test_misfits(node: Node, form: str) -> None:
     firm.register(node)
     rows = query(node, form).rows()
     wanted = [in_columns(firm["firm.Execution"].FromString(body), form == "arrow") for body in (good, b"")]
-    expect_equal(comparable([row["execution"] for row in rows]), comparable([wanted[0], None, *wanted]), "the structs")
+    partial = {**wanted[1], "account": None, "qty": 5}
+    expect_equal(comparable([row["execution"] for row in rows]), comparable([wanted[0], partial, *wanted]), "structs")
     expect_equal([raw_body(row) for row in rows], [None, bodies[1], bodies[2], None], "the raw bodies")
     errors = [None, "execution.account is not UTF-8", None, None]
     expect_equal([row["schema_error"] for row in rows], errors, "the reasons")
@@ -127,12 +128,12 @@ def test_misfits(node: Node, form: str) -> None:
 
 @both_formats
 def test_removed(node: Node, form: str) -> None:
-    """a removed field has a value only in the events that have it"""
+    """a removed field is read as before, also if it had its default"""
     firm = Proto()
     send(node, firm.register(node), [execution(firm, 1), b""])
     Proto(FIRM.replace("int64 qty = 4;", "").replace("repeated sint32 fills = 9;", "")).register(node)
     expect_equal([(m["qty"], m["fills"], m["tags"]) for m in query(node, form).columns["execution"]],
-                 [(101, [1, -1], [("desk", "d1")]), (None, None, [])], "the fields")
+                 [(101, [1, -1], [("desk", "d1")]), (0, [], [])], "the fields")
 
 
 @both_formats
@@ -143,7 +144,8 @@ def test_deepest(node: Node, form: str) -> None:
     rng = random.Random(SEED)
     messages = [random_message(rng, firm["firm.M0"]) for _ in range(100)]
     send(node, firm.register(node, "deep", "firm.M0"), messages)
-    expect_equal(comparable(query(node, form).columns["deep"]), comparable([in_columns(m, True) for m in messages]), form)
+    expect_equal(comparable(query(node, form).columns["deep"]),
+                 comparable([in_columns(m, True) for m in messages]), form)
 
 
 @both_formats
@@ -160,7 +162,8 @@ def test_expanding(node: Node, form: str) -> None:
 
 def test_widest(node: Node) -> None:
     """an answer can have the most schemas, with nearly as many fields as they may have together"""
-    firm = Proto(HEAD + "message M { %s }" % "".join("google.protobuf.Timestamp t%d = %d;" % (i, i) for i in range(1, 161)))
+    firm = Proto(HEAD + "message M { %s }" %
+                 "".join("google.protobuf.Timestamp t%d = %d;" % (i, i) for i in range(1, 161)))
     message = firm["firm.M"](t1={"nanos": 1}, t160={"seconds": 5})
     for i in range(63):
         send(node, firm.register(node, "wide%d" % i, "firm.M"), [message])
@@ -168,4 +171,5 @@ def test_widest(node: Node) -> None:
         rows = query(node, form).rows()
         expect_equal([[name for name in row if name.startswith("wide") and row[name]] for row in rows],
                      [["wide%d" % i] for i in range(63)], "the structs")
-        expect(all(row["wide%d" % i] == in_columns(message, form == "arrow") for i, row in enumerate(rows)), "the values")
+        expect(all(row["wide%d" % i] == in_columns(message, form == "arrow") for i, row in enumerate(rows)),
+               "the values")

@@ -103,14 +103,15 @@ def cell_of(value: Any) -> Any:
 
 def check_field(node: Node, rng: random.Random, wanted: dict[str, Row], path: tuple[str, ...], in_list: bool) -> None:
     name, have = ".".join(("thing", *path)), {ident: found_at(row, path) for ident, row in wanted.items()}
-    seen = [value for found in have.values() for value in found if value not in ("NaN", "Infinity", "-Infinity")]
+    seen = [value for found in have.values() for value in found]
     sample = rng.choice(seen) if seen else None
     written = str(sample) if is_number(sample) else json.dumps(sample)
     questions = [('{"exists": false}', lambda found: not found)]
     if seen:
         questions.append((written, lambda found: sample in found))
     if is_number(sample):
-        questions.append(('{"numeric": [">", %s]}' % written, lambda found: any(is_number(x) and x > sample for x in found)))
+        questions.append(('{"numeric": [">", %s]}' % written,
+                          lambda found: any(x == "Infinity" or is_number(x) and x > sample for x in found)))
     for condition, holds in questions:
         rows = query(node, "--type", "thing", "--columns", "id", "--where", '{"%s": [%s]}' % (name, condition))
         expect_equal([row["id"] for row in rows], [i for i, found in have.items() if holds(found)], name + condition)
@@ -118,7 +119,8 @@ def check_field(node: Node, rng: random.Random, wanted: dict[str, Row], path: tu
         return
     expect_equal(query(node, "--type", "thing", "--columns", "id," + name),
                  [{"id": i, **{name: x for x in found}} for i, found in have.items()], name)
-    text = node.cli("query", "--type", "thing", "--format", "csv", "--verbatim", "--columns", "id," + name).stdout.decode()
+    text = node.cli("query", "--type", "thing", "--format", "csv", "--verbatim",
+                    "--columns", "id," + name).stdout.decode()
     for (_, cell), found in zip(list(csv.reader(io.StringIO(text, newline="")))[1:], have.values(), strict=True):
         expect_equal(Decimal(cell) if found and is_number(found[0]) else cell, cell_of(found[0]) if found else "", name)
     if all(len(str(value).encode()) <= 80 for value in seen):
@@ -225,15 +227,17 @@ def test_a_whole_event_has_its_message_beside_the_body(desk: Desk) -> None:
 def test_no_byte_of_an_older_body_is_lost(desk: Desk) -> None:
     table = desk.node.cli("query", "--format", "csv", "--verbatim").stdout.decode()
     cells = list(csv.DictReader(io.StringIO(table, newline="")))
-    for rows, has_message in ((query(desk.node), lambda row: "execution" in row),
-                              (cells, lambda row: row["execution.qty"] != "")):
+    for rows, qty in ((query(desk.node), lambda row: str(row.get("execution", {}).get("qty", ""))),
+                      (cells, lambda row: row["execution.qty"])):
         expect_equal(len(rows), EVENTS + 1, "all events")
         expect_equal({n: (body_of(row), row["schemaError"]) for n, row in enumerate(rows) if row.get("schemaError")},
                      MISFITS, "the bodies that do not fit")
-        expect_equal([n for n, row in enumerate(rows) if not has_message(row)], [*MISFITS, EVENTS], "without a message")
+        expect_equal([qty(rows[n]) for n in (*MISFITS, EVENTS)], ["", "5", "", "", "7", "8", ""], "fields that fit")
         expect([body_of(row) for row in rows[:EVENTS]] == desk.bodies, "all bodies, also that with an unknown field")
     expect_equal([cells[1]["execution." + name] for name in ("leg.price", "fills", "tags", "trader")],
                  ["188.25", "[1,-1]", '{"desk":"d1"}', "1"], "flat columns")
+    whole, = query(desk.node, "--where", '{"id": ["e2000"]}')
+    expect("account" not in whole["execution"], "a field that does not fit:", whole)
     expect_equal(ids(desk.node, {"schemaError": [{"exists": True}]}), ["e%d" % n for n in MISFITS], "the pattern")
 
 
@@ -248,7 +252,7 @@ def test_a_field_that_does_not_fit_is_reported(desk: Desk, order: str) -> None:
     expect_equal(ask("--where", '{"execution.qty": [{"numeric": ["<", 101]}]}'),
                  (["e0", "e2000", "e2003", "e2004"], True), "a filter")
     expect_equal(ask("--where", '{"execution.qty": [7]}', *late), (["e2003"], False), "other fields do not count")
-    expect_equal(ask("--where", '{"execution.trader": [{"numeric": [">", 8998]}]}', *late), (["e8999"], True), "a range")
+    expect_equal(ask("--where", '{"execution.trader": [{"numeric": [">", 8998]}]}', *late), (["e8999"], True), "range")
     for column, is_warned in ("execution.qty", False), ("execution.leg.venue", True), ("execution", True):
         expect_equal(ask("--type", "execution", "--columns", "id," + column, *late)[1], is_warned, column)
     expect_equal(desk.get("/events", where='{"execution.qty": [0]}', order=order)["warnings"], ["misfits"], "HTTP")
@@ -278,6 +282,8 @@ def test_patterns_reach_into_messages_lists_and_maps(desk: Desk) -> None:
     (["--where", '{"execution.qty": ["1"]}'], "write numbers without quotes"),
     (["--where", '{"execution.side": ["BYU"]}'], 'the nearest one is "BUY"'),
     (["--where", '{"execution.side": ["1"]}'], 'the nearest one is "BUY"'),
+    (["--where", '{"execution.side": ["7"]}'], "add this value to the schema"),
+    (["--where", '{"execution.price": ["nan"]}'], "write numbers without quotes"),
     (["--where", '{"execution.leg": ["a"]}'], "as in execution.leg.venue"),
     (["--where", '{"execution.qty.a": [1]}'], "is a value, and has no fields"),
     (["--json", "--columns", "qty"], "did you mean 'execution.qty'"),
@@ -308,9 +314,10 @@ def test_the_latest_event_of_each_symbol(desk: Desk) -> None:
     def latest(numbers: Any) -> list[str]:
         return ["e%d" % n for _, n in sorted({desk.symbol(n): n for n in numbers}.items())]
 
-    expect_equal([row["id"] for row in query(desk.node, "--latest", "--type", "execution")], latest(range(EVENTS)), "all")
-    expect_equal(ids(desk.node, {"execution.qty": [{"numeric": [">", 99, "<", 160]}]}, "--latest", "--type", "execution"),
-                 latest(range(60)), "with a pattern")
+    expect_equal([row["id"] for row in query(desk.node, "--latest", "--type", "execution")],
+                 latest(range(EVENTS)), "all")
+    expect_equal(ids(desk.node, {"execution.qty": [{"numeric": [">", 99, "<", 160]}]},
+                     "--latest", "--type", "execution"), latest(range(60)), "with a pattern")
     rows = desk.get("/latest", type="execution", symbols="QUIET,S3,NONE", columns="symbol,execution.qty")["events"]
     expect_equal(rows, [{"symbol": "QUIET", "execution.qty": 105}, {"symbol": "S3", "execution.qty": 9063}], "HTTP")
 
@@ -342,11 +349,28 @@ def test_a_rule_and_a_replay_outlive_a_renaming() -> None:
         stored(node.port, [event(NUMBER, wide, "c")])
         reaches(node, "r", delivered=3)
         later = {"a": "<>", "q": 300, "leg": None, "desk": None, "t": 2**40}
-        expect_equal(hook.events(), [{"a": '<"\n>', "q": 200, "leg": {"venue": "X", "price": 0}, "desk": "c", "t": None},
-                                     later, later], "the bodies")
+        first = {"a": '<"\n>', "q": 200, "leg": {"venue": "X", "price": 0}, "desk": "c", "t": None}
+        expect_equal(hook.events(), [first, later, later], "the bodies")
         expect_equal(len(lines(node, "deadletter", "list")), 1, "dead letters")
-        replayed = node.cli("replay", "--from", "1h ago", "--to", "now", "--where", pattern, "--target", "stdout").stdout
-        expect_equal([json.loads(line)["id"] for line in replayed.splitlines()], ["bad", "a", "b", "c"], "a replay")
+        replayed = node.cli("replay", "--from", "1h ago", "--to", "now", "--where", pattern, "--target", "stdout")
+        expect_equal([json.loads(line)["id"] for line in replayed.stdout.splitlines()], ["bad", "a", "b", "c"], "ids")
+
+
+def test_nan_and_the_infinities_can_be_chosen() -> None:
+    firm = Proto('syntax = "proto3"; message M { double x = 1; float y = 2; }')
+    numbers = [math.nan, math.inf, -math.inf, 1.0, 3e38]
+    with Node("reals", log__segment_bytes="1MiB") as node:
+        number = firm.register(node, "m", "M")
+        store(node, [event(number, firm["M"](x=x, y=x), "e%d" % n) for n, x in enumerate(numbers * 3000)])
+        wait_until(lambda: glob.glob(node.data + "/log/*.idx"), "a segment has its index")
+        for conditions, places in [(["NaN"], {0}), (["Infinity", 1], {1, 3}), (["-Infinity"], {2}),
+                                   ([{"numeric": [">", 2]}], {1, 4}), ([{"numeric": ["<", 2]}], {2, 3}),
+                                   ([{"anything-but": ["NaN", "Infinity"]}], {2, 3, 4})]:
+            for name in "m.x", "m.y":
+                expect_equal(ids(node, {name: conditions}), ["e%d" % n for n in range(15000) if n % 5 in places], name)
+        stored(node.port, [event(firm.register(node, "m", "M"), b"", "zeros")])
+        Proto('syntax = "proto3"; message M { double x = 1; }').register(node, "m", "M")
+        expect_equal(ids(node, {"m.y": [0]}), ["zeros"], "a removed field's default")
 
 
 def test_a_body_that_expands_beyond_an_events_json_is_shown_raw() -> None:

@@ -122,7 +122,8 @@ def check_statistics(element, statistics, values, nulls):
         bounds = [Cursor(bound).plain(element, 1)[0] for bound in bounds]
     assert bounds == [min(values), max(values)], "the bounds of " + element[4].decode()
     if element[1] in (FLOAT, DOUBLE):
-        assert all(bound != 0 or math.copysign(1, bound) == sign for bound, sign in zip(bounds, (-1, 1))), "a zero's sign"
+        assert all(bound != 0 or math.copysign(1, bound) == sign
+                   for bound, sign in zip(bounds, (-1, 1))), "a zero's sign"
 
 
 def read_chunk(file, meta, path):

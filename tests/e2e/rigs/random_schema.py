@@ -32,7 +32,8 @@ def random_proto(rng: random.Random, fields: int = 40) -> str:
     messages: list[str] = []
 
     def add_message(depth: int, room: int) -> str:
-        place, lines = len(messages), []
+        place = len(messages)
+        lines: list[str] = []
         messages.append("")
         numbers = rng.sample([*range(1, max(room, 20) + 1), 2047, 2048, 2**29 - 1], room)
         members: list[str] = []
@@ -178,7 +179,7 @@ def in_columns(message: Any, is_arrow: bool) -> Any:
             inner, kind = value[field.name], field.message_type.fields[1] if is_map(field) else field
             entries = inner.values() if is_map(field) else inner if isinstance(inner, list) else [inner]
             if kind.message_type is not None and kind.message_type.full_name != TIMESTAMP:
-                for entry in filter(None, entries):
+                for entry in (entry for entry in entries if entry):
                     with_ns(kind.message_type, entry)
             elif kind.message_type is not None and field.label != Field.LABEL_REPEATED:
                 value[field.name + "_ns"] = None if inner is None else in_64_bits(inner)

@@ -40,7 +40,9 @@ def store(node: Node, seed: int, schemas: int, events: int) -> list[Sent]:
 
 
 def raw_body(row: Row) -> bytes | None:
-    return row["body"].encode() if row["body"] is not None else row["body_base64"] and base64.b64decode(row["body_base64"])
+    if row["body"] is not None:
+        return row["body"].encode()
+    return row["body_base64"] and base64.b64decode(row["body_base64"])
 
 
 def check_whole(read: Reader, sent: list[Sent], is_arrow: bool) -> None:

@@ -174,6 +174,7 @@ def test_a_name_that_means_something_else_is_refused(name: str) -> None:
     assert name not in [s["name"] for s in node.json("schema", "list")["schemas"]]
 
 
+NO_DEFAULT = " loses its value in stored events that had the default, such as 0"
 ENUM = "enum E { %s } E e = 1;"
 
 
@@ -183,12 +184,14 @@ ENUM = "enum E { %s } E e = 1;"
     (("sint32 a = 1; uint32 b = 2; uint32 c = 3;", "sint64 a = 1; int64 b = 2; uint64 c = 3;"),
      ["t.a changes from sint32 to sint64", "t.b changes from uint32 to int64", "t.c changes from uint32 to uint64"]),
     (("bool a = 1; bool b = 2;", "repeated bool a = 1; optional bool b = 2;"),
-     ["t.a changes from bool to repeated bool", "t.b changes from bool to optional bool"]),
+     ["t.a changes from bool to repeated bool", "t.a" + NO_DEFAULT, "t.b changes from bool to optional bool",
+      "t.b" + NO_DEFAULT]),
     (("bool a = 1; int32 b = 2;", "bool a = 1;"), ["t.b is removed; stored events keep their values"]),
     (("bool a = 1; int32 b = 2;", "bool a = 1;", "bool a = 1; int64 b = 2;"), ["t.b is back, as int64"]),
     (("bool a = 1;", "bool b = 1;", "bool b = 1; bool a = 2;"),
      ["t.b loses its former name a", "t.a is added, as bool"]),
-    (("bool a = 1;", "oneof o { bool a = 1; bool b = 2; }"), ["t.a joins a oneof", "t.b is added, as bool"]),
+    (("bool a = 1;", "oneof o { bool a = 1; bool b = 2; }"),
+     ["t.a" + NO_DEFAULT, "t.a joins a oneof", "t.b is added, as bool"]),
     (("oneof o { bool a = 1; bool b = 2; }", "oneof o { bool a = 1; }", "oneof o { bool a = 1; bool b = 2; }"),
      ["t.b is back, as bool"]),
     ((ENUM % "A = 0; B = 1;", ENUM % "A = 0; C = 2;"), ["t.e has the new value C"]),

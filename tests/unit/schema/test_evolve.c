@@ -87,8 +87,10 @@ static void no_history_of_changes_misreads_a_field_or_reuses_an_id(void **state)
 
             accepted += next != NULL && stored != NULL;
             refused += next == NULL;
-            free(next != NULL ? stored : NULL);
-            stored = next ?: stored;
+            if (next != NULL) {
+                free(stored);
+                stored = next;
+            }
             free(draft);
         }
         free(stored);

@@ -51,11 +51,11 @@ static void add_body(unsigned ago, unsigned number)
 
 static const struct iceberg_file *file_of(unsigned ago)
 {
-    const struct iceberg_state s = figures()->state;
+    const struct iceberg_state *s = &figures()->state;
 
-    for (size_t i = 0; i < s.files; i++) {
-        if (s.file[i].day == (int32_t)(TODAY - ago))
-            return &s.file[i];
+    for (size_t i = 0; i < s->files; i++) {
+        if (s->file[i].day == (int32_t)(TODAY - ago))
+            return &s->file[i];
     }
     fail();
     return NULL;

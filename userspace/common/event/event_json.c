@@ -163,7 +163,9 @@ static inline void put_member(struct out *o, struct event_view *v, unsigned memb
  * send` takes only that, and not the message. */
 static void put_message(struct out *o, struct event_view *v)
 {
-    const struct body_node message = event_message(v, event_schema(v));
+    const struct schema *s = event_schema(v);
+    const struct body_node message =
+        s != NULL ? event_message_field(v, s->field) : (struct body_node){ 0 };
     const size_t room = (size_t)(o->end - o->at);
     const size_t limit =
         EVENT_JSON_BYTES_MAX - MIN(8 * (size_t)v->event_bytes + 16384, EVENT_JSON_BYTES_MAX);

@@ -42,7 +42,9 @@ struct body_node event_message(struct event_view *v, const struct schema *s)
         (void)body_check(&v->whole, s->field, body_of(v));
     }
     v->has_misfit |= v->whole.fault != BODY_FITS;
-    return v->whole.fault == BODY_FITS ? (struct body_node){ s->field, body_of(v), false } : none;
+    return v->whole.fault == BODY_FITS
+               ? (struct body_node){ s->field, body_of(v), .is_entry = false }
+               : none;
 }
 
 struct body_node event_message_field(struct event_view *v, const struct schema_field *f)
@@ -50,13 +52,17 @@ struct body_node event_message_field(struct event_view *v, const struct schema_f
     const struct schema *s = f->schema;
     struct body_check check = { 0 };
 
-    if (f->parent == NULL || s->type != type_of(v))
-        return event_message(v, s);
+    if (s->type != type_of(v))
+        return none;
+    struct body_node n = f->parent == NULL ? event_message(v, s) : none;
+
+    if (n.field != NULL || (f->parent == NULL && v->whole.fault == BODY_TOO_LARGE))
+        return n;
     if (v->split_by != s)
         v->split_by = body_split(&check, s->field, body_of(v), v->cell) ? s : NULL;
-    const struct body_node n =
-        v->split_by != NULL ? body_field(&check, f, v->cell[schema_top(f)->place]) : none;
-
+    if (v->split_by != NULL)
+        n = f->parent != NULL ? body_field(&check, f, v->cell[schema_top(f)->place])
+                              : (struct body_node){ f, body_of(v), .has_misfits = true };
     v->has_misfit |= check.fault != BODY_FITS;
     return n;
 }

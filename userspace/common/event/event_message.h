@@ -2,7 +2,7 @@
  * event_message.h - the body of a stored event, read by the schema of its type.
  *
  * A node has no field if the event is of another type, or lacks the value. It also has none if the
- * body does not fit, and then the view's has_misfit is set.
+ * value does not fit, and then the view's has_misfit is set.
  *
  * Thread:  as the view.
  */
@@ -15,10 +15,10 @@
 /* The schema that is in force for the event's body, or NULL. */
 const struct schema *event_schema(const struct event_view *v);
 
-/* The whole message, which v->whole then describes. s may be NULL. */
+/* The message, if all of it fits. v->whole then describes it. s may be NULL. */
 struct body_node event_message(struct event_view *v, const struct schema *s);
 
-/* The message, or one field that is not inside a list or a map. */
+/* One field that is not inside a list or a map; or the message, with those fields that fit. */
 struct body_node event_message_field(struct event_view *v, const struct schema_field *f);
 
 /* The value at a path like execution.tags.desk, by the schema that is in force. */

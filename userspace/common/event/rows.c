@@ -222,13 +222,13 @@ static void csv_messages(struct rows *r, struct event_view *view)
 {
     for (unsigned type = SETTINGS_CUSTOM_MIN; type < SETTINGS_TYPES; type++) {
         const struct schema *s = r->columns.whole.of[type];
-        const bool fits = s != NULL && event_message(view, s).field != NULL;
+        const bool has_message = s != NULL && event_message_field(view, s->field).field != NULL;
 
         for (uint32_t i = 1; s != NULL && i < s->fields; i++) {
             if (!is_flat_column(&s->field[i]))
                 continue;
             add_char(r, ',');
-            if (fits)
+            if (has_message)
                 csv_node(r, view, event_message_field(view, &s->field[i]));
         }
     }

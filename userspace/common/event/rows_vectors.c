@@ -190,7 +190,7 @@ INLINE char *put_field(char *to, const struct rows *r, const struct schema_field
                (end = put_plain(to + is_json, cell.data, cell.number)) != NULL) {
         return quoted(to, end, is_json);
     }
-    return put_any_field(to, r, (struct body_node){ f, cell, false });
+    return put_any_field(to, r, (struct body_node){ f, cell, .is_entry = false });
 }
 
 INLINE char *put_value(char *to, const struct rows *r, struct cell *c, uint32_t i, bool is_json)

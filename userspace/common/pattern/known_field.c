@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "event/event_envelope.h"
 #include "pattern/pattern_private.h"
+#include "pattern/subject.h"
 
 /* --- names ------------------------------------------------------------------------------------ */
 
@@ -193,7 +194,8 @@ static int level_check(const struct compiler *c, const struct pattern_field *f,
 
 /* --- the fields of schemas -------------------------------------------------------------------- */
 
-/* A value that the schema lacks is shown as its number, so a text of digits is possible, too. */
+/* A value that the schema lacks is shown as its number. A pattern may not name that, because it
+ * would stop matching when the value gets a name. */
 static int enum_check(const struct compiler *c, const struct pattern_field *f,
                       const struct json_node *where, const struct condition *k)
 {
@@ -210,17 +212,42 @@ static int enum_check(const struct compiler *c, const struct pattern_field *f,
         const char *named =
             is_number ? schema_word_name(of, (int32_t)strtol(text, NULL, 10)) : NULL;
 
+        if (is_number && named == NULL)
+            return compile_fault(c, where, f, "add this value to the schema, and write its name");
         for (uint32_t i = 0; i < of->words; i++)
             if (strcmp(text, best) != 0 &&
                 (strcmp(text, of->word[i].name) == 0 ||
                  name_distance(text, of->word[i].name) < name_distance(text, best)))
                 best = of->word[i].name;
-        if (is_number ? named != NULL : strcmp(text, best) != 0)
+        if (strcmp(text, best) != 0)
             return compile_fault(c, where, f,
                                  "its enum has no such value; the nearest one is \"%s\"",
                                  named ?: best);
     }
     return 0;
+}
+
+/* JSON has NaN and the infinities as texts. To a pattern, the infinities are numbers. Returns
+ * whether all other conditions are for numbers. */
+static bool take_real_words(struct condition *k)
+{
+    bool are_numbers = true;
+
+    for (; k != NULL; k = k->next) {
+        const bool is_text = k->kind == CONDITION_TEXT;
+        const struct value number = is_text ? subject_real(k->value) : k->value;
+
+        if (is_text && number.kind == VALUE_NUMBER) {
+            k->kind = CONDITION_NUMBER;
+            k->value = number;
+            k->range.low = decimal_read(number.text, number.bytes);
+        }
+        if (k->kind == CONDITION_BUT)
+            are_numbers &= take_real_words(k->but);
+        else if (!is_text || strcmp(k->value.text, "NaN") != 0)
+            are_numbers &= wanted_kind(k) == VALUE_NUMBER || wanted_kind(k) == VALUE_NONE;
+    }
+    return are_numbers;
 }
 
 static enum value_kind kind_in_json(const struct schema_field *f)
@@ -247,6 +274,8 @@ static int schema_field_check(const struct compiler *c, struct pattern_field *f,
         return compile_fault(
             c, where, f, "this is an object; write conditions for its members, as in %.*s.%s",
             (int)f->path_bytes, f->path, of->label == SCHEMA_MAP ? "KEY" : of->child[0]->name);
+    if (schema_is_real(of) && take_real_words(f->conditions))
+        return 0;
     rc = conditions_check(c, f, where, kind_in_json(of));
     if (rc == 0 && of->kind == SCHEMA_TIMESTAMP)
         rc = time_check(c, f, where);

@@ -98,9 +98,23 @@ static struct spot event_member(const struct subject *s, const struct pattern_fi
                           .member = f->member };
 }
 
+struct value subject_real(struct value v)
+{
+    const bool is_negative = v.kind == VALUE_TEXT && v.bytes > 0 && v.text[0] == '-';
+
+    if (v.kind != VALUE_TEXT || v.bytes != strlen("Infinity") + is_negative ||
+        memcmp(v.text + is_negative, "Infinity", strlen("Infinity")) != 0)
+        return v;
+    return (struct value){ VALUE_NUMBER, strlen("1e999") + is_negative,
+                           is_negative ? "-1e999" : "1e999" };
+}
+
 static struct spot body_spot(const struct subject *s, struct body_node n)
 {
-    return (struct spot){ .value = body_value(n, false, s->event->made), .member = -1, .body = n };
+    const struct value v = body_value(n, false, s->event->made);
+    const bool is_real = n.field != NULL && schema_is_real(n.field);
+
+    return (struct spot){ .value = is_real ? subject_real(v) : v, .member = -1, .body = n };
 }
 
 /* The event's message, if its type has this name. Its fields are checked when they are read. */
@@ -269,7 +283,7 @@ struct spot subject_next(const struct subject *s, const struct spot *list, struc
 
     if (list->body.field != NULL)
         return body_walk_next(&w->entries, &cell)
-                   ? body_spot(s, (struct body_node){ list->body.field, cell, true })
+                   ? body_spot(s, (struct body_node){ list->body.field, cell, .is_entry = true })
                    : none();
     if (s->node == NULL && list->value.text != NULL)
         return json_next(&w->rest, NULL, &entry) ? slice_spot(s, entry) : none();

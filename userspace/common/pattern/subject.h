@@ -25,6 +25,9 @@ struct spot {
     struct body_node body;         /* in a message with a schema */
 };
 
+/* The value of a float or a double. An infinity becomes a number beyond all others. */
+struct value subject_real(struct value of_json);
+
 struct spot subject_top(const struct subject *s);
 
 /* The member of `object` that the field's path from the byte `from` on names. Its kind is

@@ -411,12 +411,12 @@ struct body_cell body_child(const struct schema_field *child, struct body_cell m
 struct body_node body_field(struct body_check *c, const struct schema_field *f,
                             struct body_cell of_top)
 {
-    struct body_node n = { f, of_top, false };
+    struct body_node n = { f, of_top, .is_entry = false };
 
     if (f->depth > 1) {
         n = body_field(c, f->parent, of_top);
         if (n.field != NULL)
-            n = (struct body_node){ f, body_child(f, n.cell), false };
+            n = (struct body_node){ f, body_child(f, n.cell), .is_entry = false };
     } else if (!check_field(c, f, of_top)) {
         n.field = NULL;
     }
@@ -439,13 +439,15 @@ struct body_node body_member(struct body_node in, const char *name, size_t bytes
         return found;
     }
     for (body_walk_init(&w, f, in.cell); body_walk_next(&w, &entry);) {
-        const struct body_node key = { f->child[0], body_child(f->child[0], entry), false };
+        const struct body_node key = { f->child[0], body_child(f->child[0], entry),
+                                       .is_entry = false };
         const struct value k = body_value(key, false, made);
 
         if (k.bytes < bytes || memcmp(k.text, name, bytes) != 0)
             continue;
         if (k.bytes == bytes)
-            found = (struct body_node){ f->child[1], body_child(f->child[1], entry), false };
+            found = (struct body_node){ f->child[1], body_child(f->child[1], entry),
+                                        .is_entry = false };
         else
             *ret_leads |= k.text[bytes] == '.';
     }

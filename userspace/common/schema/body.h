@@ -125,6 +125,7 @@ struct body_node {
     const struct schema_field *field; /* NULL: there is no such value */
     struct body_cell cell;
     bool is_entry;
+    bool has_misfits; /* of an outer message: each field needs body_check_field() first */
 };
 
 struct body_walk {

@@ -100,7 +100,7 @@ static struct value time_of(char *made, struct body_cell cell, bool in_ms)
 
 struct value body_number_value(const struct schema_field *f, uint64_t wire, char *made)
 {
-    if (f->kind == SCHEMA_DOUBLE || f->kind == SCHEMA_FLOAT)
+    if (schema_is_real(f))
         return real_of(made, body_real(f, wire), f->kind == SCHEMA_FLOAT);
     return body_is_unsigned_64(f) ? number_of(made, false, wire, 0)
                                   : signed_of(made, body_integer(f, wire));
@@ -162,18 +162,19 @@ static char *put_text(const struct writing *x, char *to, struct value v)
 static char *put_message(struct writing *x, char *to, struct body_node n)
 {
     struct body_cell cell[SCHEMA_FIELDS_MAX];
+    struct body_check check = { 0 };
     bool is_first = true;
 
-    (void)body_split(&(struct body_check){ 0 }, n.field, n.cell, cell);
+    (void)body_split(&check, n.field, n.cell, cell);
     to = put(x, to, "{", 1);
     for (unsigned i = 0; i < n.field->children; i++) {
         const struct schema_field *f = n.field->child[i];
 
-        if (cell[i].data == NULL && (f->label == SCHEMA_OPTIONAL || f->is_removed))
+        if (body_is_null(f, cell[i]) || (n.has_misfits && !body_check_field(&check, f, cell[i])))
             continue;
         to = is_first ? put(x, to, "\"", 1) : put(x, to, ",\"", 2);
         to = put(x, put(x, to, f->name, f->name_bytes), "\":", 2);
-        to = put_node(x, to, (struct body_node){ f, cell[i], false });
+        to = put_node(x, to, (struct body_node){ f, cell[i], .is_entry = false });
         is_first = false;
     }
     return put(x, to, "}", 1);
@@ -193,10 +194,12 @@ static char *put_list(struct writing *x, char *to, struct body_node n)
         to = put(x, to, ",", commas);
         if (is_map) {
             const struct schema_field *const *part = n.field->child;
-            const struct body_node key = { part[0], body_child(part[0], entry.cell), false };
+            const struct body_node key = { part[0], body_child(part[0], entry.cell),
+                                           .is_entry = false };
 
             to = put(x, put_text(x, to, body_value(key, false, x->made)), ":", 1);
-            value = (struct body_node){ part[1], body_child(part[1], entry.cell), false };
+            value =
+                (struct body_node){ part[1], body_child(part[1], entry.cell), .is_entry = false };
         }
         to = put_node(x, to, value);
     }

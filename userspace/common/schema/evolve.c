@@ -238,6 +238,8 @@ static int merge_type(struct merge *m, const struct schema_field *f, struct pair
              (p.was->label != p.now->label && p.was->oneof == 0 && p.now->oneof == 0) ||
              schema_is_list(p.was) != schema_is_list(p.now))
         tell(m, 0, f, "changes from %s to %s", was, now);
+    if (p.was->label == SCHEMA_PLAIN && p.now->label != SCHEMA_PLAIN)
+        tell(m, 0, f, "loses its value in stored events that had the default, such as 0");
     return 0;
 }
 
@@ -303,7 +305,7 @@ static int merge_children(struct merge *m, const struct schema_field *to, bool r
 static int merge_field(struct merge *m, const struct schema_field *to, struct pair p, bool renews)
 {
     const struct pair in = m->source[to - m->s->field];
-    const struct schema_field *from = p.now ?: p.was;
+    const struct schema_field *from = p.now != NULL ? p.now : p.was;
     struct schema_field *f = schema_add(m->s, to, from->name, from->name_bytes);
     char type[SCHEMA_TYPE_BYTES];
     int e = 0;
@@ -314,7 +316,7 @@ static int merge_field(struct merge *m, const struct schema_field *to, struct pa
     f->number = from->number;
     f->kind = from->kind;
     f->is_removed = p.now == NULL && (in.now != NULL || p.was->is_removed);
-    f->label = f->is_removed && from->label == SCHEMA_PLAIN ? SCHEMA_OPTIONAL : from->label;
+    f->label = from->label;
     if (p.was == NULL && in.was != NULL)
         tell(m, 0, f, "is added, as %s", schema_type_text(type, p.now));
     else if (f->is_removed && !p.was->is_removed)

@@ -123,6 +123,11 @@ static inline bool schema_is_scalar(const struct schema_field *f)
     return f->kind != SCHEMA_MESSAGE && !schema_is_list(f);
 }
 
+static inline bool schema_is_real(const struct schema_field *f)
+{
+    return f->kind == SCHEMA_DOUBLE || f->kind == SCHEMA_FLOAT;
+}
+
 /* Is one value of it a number in JSON, unless that is NaN or infinite? */
 static inline bool schema_is_number(const struct schema_field *f)
 {

@@ -59,7 +59,8 @@ int schemas_find(const struct schemas *all, const char *path, size_t bytes, unsi
             return text_refuse(error, SCHEMA_ERROR_BYTES, "%.200s is a value, and has no fields",
                                schema_path(known, f));
         if (schema_is_list(f) && (ways & needed) == 0)
-            return text_refuse(error, SCHEMA_ERROR_BYTES, "%.200s is a %s, so name all of it",
+            return text_refuse(error, SCHEMA_ERROR_BYTES,
+                               "%.200s is a %s, whose parts cannot be named here",
                                schema_path(known, f), f->label == SCHEMA_MAP ? "map" : "list");
         next = f->label == SCHEMA_MAP          ? f->child[1]
                : (ways & SCHEMAS_LOOSELY) != 0 ? schema_named_loosely(f, path, n)

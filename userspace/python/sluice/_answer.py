@@ -39,8 +39,8 @@ BAR_WARNINGS = {
     "day-twice": "one source has two stored bars for the same day, as after two loads with different time zones, so a "
                  "volume may count twice; withdraw the wrong load",
 }
-MISFITS = ("some stored events do not fit the schema of their type, so their fields have no values and match no "
-           "pattern; the column schema_error says why")
+MISFITS = ("some stored events do not fit the schema of their type, so some of their fields have no "
+           "values; the column schema_error says why")
 LAG_TOLD_MS = 1000
 TARGET_BYTES_MAX = 15_000  # a node takes 16 KiB with all headers
 URL_SYMBOLS_MAX = 32  # so many fit into the 8 KiB that a proxy may take

@@ -440,7 +440,7 @@ static bool message_print(FILE *out, const sluice_v1_Event *e)
         fprintf(out, "(%s)", body_sentence(sentence, check.fault, check.field));
         return false;
     }
-    body_append_json(&json, (struct body_node){ s->field, body, false }, false);
+    body_append_json(&json, (struct body_node){ s->field, body, .is_entry = false }, false);
     fputs(buffer_text(&json), out);
     const bool is_all = !json.failed && !check.has_unknown;
 

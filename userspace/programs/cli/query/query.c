@@ -66,8 +66,9 @@ static void warn_of_withdrawn(const sluice_v1_QueryEnd *end)
 
 static void warn_of_misfits(void)
 {
-    fputs("sluice: warning: some events do not fit their schema, so they lack fields that this "
-          "query reads; --where '{\"schemaError\": [{\"exists\": true}]}' lists them\n",
+    fputs("sluice: warning: fields that this query reads do not fit their schema in some "
+          "events, and have no value there; --where '{\"schemaError\": [{\"exists\": true}]}' "
+          "lists them\n",
           stderr);
 }
 

@@ -15,7 +15,7 @@
 #define INLINE          __attribute__((always_inline)) static inline
 
 /* The keys of a schema's field. */
-enum { KEY_IS_NULL, KEY_IS_MISFIT, KEY_IS_TEXT, KEY_OF_BAND };
+enum { KEY_IS_NULL, KEY_IS_MISFIT, KEY_IS_NAN, KEY_OF_BAND };
 
 static bool add_cuts(void *arg, struct value text)
 {
@@ -39,11 +39,6 @@ static unsigned keys_of(const struct banded *b)
 
 /* --- the fields of a schema ------------------------------------------------------------------- */
 
-static bool is_real(const struct schema_field *f)
-{
-    return f->kind == SCHEMA_DOUBLE || f->kind == SCHEMA_FLOAT;
-}
-
 /* Neighbours among the doubles get neighbouring numbers, and both zeros get 0. */
 static int64_t rank_of_real(double x)
 {
@@ -55,7 +50,7 @@ static int64_t rank_of_real(double x)
 
 INLINE __int128 rank_of(const struct schema_field *f, uint64_t wire)
 {
-    if (is_real(f))
+    if (schema_is_real(f))
         return rank_of_real(body_real(f, wire));
     return body_is_unsigned_64(f) ? (__int128)wire : (__int128)body_integer(f, wire);
 }
@@ -71,7 +66,7 @@ static bool add_cuts_of_field(void *arg, struct value text)
     if (b->cuts + 2u > BANDS_CUTS_MAX || text.bytes >= sizeof digits)
         return false;
     *(char *)mempcpy(digits, text.text, text.bytes) = '\0';
-    const __int128 rank = !is_real(b->of)
+    const __int128 rank = !schema_is_real(b->of)
                               ? decimal_units(&number, 0, &(bool){ false })
                               : rank_of_real(b->of->kind == SCHEMA_FLOAT ? strtof(digits, NULL)
                                                                          : strtod(digits, NULL));
@@ -114,7 +109,7 @@ static void init_of_schema(struct bands *ret, const struct pattern *p, const str
         ret->keys *= keys_of(&ret->of[k]);
 }
 
-/* NaN and the infinities are texts. The usual kinds come as constants, for loops of their own. */
+/* The usual kinds come as constants, for loops of their own. */
 INLINE unsigned key_of(const struct banded *b, enum schema_kind kind, uint64_t wire)
 {
     const struct schema_field f = { .kind = kind };
@@ -123,8 +118,8 @@ INLINE unsigned key_of(const struct banded *b, enum schema_kind kind, uint64_t w
 
     for (unsigned c = 0; c < b->cuts; c++)
         key += rank > b->cut[c];
-    if (is_real(&f))
-        return isfinite(body_real(&f, wire)) ? key : KEY_IS_TEXT;
+    if (schema_is_real(&f))
+        return isnan(body_real(&f, wire)) ? KEY_IS_NAN : key;
     return body_number_fits(&f, wire) ? key : KEY_IS_MISFIT;
 }
 

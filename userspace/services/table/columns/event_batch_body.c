@@ -72,17 +72,22 @@ static void put_time(struct event_batch *b, struct column_vector *v, uint32_t ro
 }
 
 static void put_message(struct event_batch *b, struct column_vector *v, uint32_t row,
-                        struct body_cell message)
+                        struct body_cell message, bool has_misfits)
 {
     struct body_cell cell[SCHEMA_FIELDS_MAX];
+    struct body_check check = { 0 };
 
     if (!column_put_struct(v, row))
         return;
     row = column_child_row(v, row);
-    (void)body_split(&(struct body_check){ 0 }, v->column->field, message, cell);
+    (void)body_split(&check, v->column->field, message, cell);
     b->values += v->column->children;
-    for (struct column_vector *in = v->child; in < v->child + v->column->children; in++)
-        put_field(b, in, row, cell[in->column->field->place]);
+    for (struct column_vector *in = v->child; in < v->child + v->column->children; in++) {
+        const struct schema_field *f = in->column->field;
+
+        if (!has_misfits || body_check_field(&check, f, cell[f->place]))
+            put_field(b, in, row, cell[f->place]);
+    }
 }
 
 /* An absent cell stands for the default. */
@@ -94,12 +99,13 @@ static void put_value(struct event_batch *b, struct column_vector *v, uint32_t r
     struct body_time t = { 0 };
 
     if (f->kind == SCHEMA_MESSAGE) {
-        put_message(b, v, row, cell);
+        put_message(b, v, row, cell, false);
     } else if (f->kind == SCHEMA_TIMESTAMP) {
         (void)body_time(cell, &t);
         put_time(b, v, row, t);
     } else if (f->kind == SCHEMA_ENUM) {
-        const struct value word = body_value((struct body_node){ f, cell, true }, false, made);
+        const struct value word =
+            body_value((struct body_node){ f, cell, .is_entry = true }, false, made);
 
         column_put_text(v, row, word.text, word.bytes);
     } else if (f->wire == WIRE_LENGTH) {
@@ -130,8 +136,7 @@ static void put_list(struct event_batch *b, struct column_vector *v, uint32_t ro
     }
     if (at > first) /* in Arrow, even a null message takes room for its fields */
         b->values += (at - first) * column_vectors(v->column);
-    if (at > first || !f->is_removed)
-        column_put_entries(v, row);
+    column_put_entries(v, row);
 }
 
 static void put_field(struct event_batch *b, struct column_vector *v, uint32_t row,
@@ -175,10 +180,12 @@ bool event_batch_put_body(struct event_batch *b)
     for (struct column_vector *v = first; v != NULL; v = next_field(b, v)) {
         const struct body_node n = event_message_field(view, v->column->field);
 
-        if (n.field != NULL)
+        if (n.has_misfits)
+            put_message(b, v, b->rows.rows, n.cell, true);
+        else if (n.field != NULL)
             put_field(b, v, b->rows.rows, n.cell);
         if (n.field != NULL && n.field->parent == NULL) {
-            is_whole = !view->whole.has_unknown;
+            is_whole = !n.has_misfits && !view->whole.has_unknown;
             b->unknowns += view->whole.has_unknown;
         }
     }
