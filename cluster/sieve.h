@@ -1,11 +1,12 @@
 /*
  * sieve.h - before failover/reconcile.c offers a block with trades, the app finds those that the
- * log has under other ids.
+ * log has under other ids. It also knows the names of the users' types.
  */
 #ifndef SLUICE_CLUSTER_SIEVE_H
 #define SLUICE_CLUSTER_SIEVE_H
 
 #include "cluster/log/block.h"
+#include "proto/entry.pb.h"
 
 struct cluster;
 
@@ -25,6 +26,16 @@ struct sieve_mix {
     uint64_t rows, longs;
 };
 
+/* The names of the users' types, by their number less SIEVE_TYPE_MIN. They may be empty. */
+#define SIEVE_TYPE_MIN 64u
+#define SIEVE_TYPES    64u
+struct sieve_names {
+    char of[SIEVE_TYPES][32];
+};
+
+/* Follows a change of the settings, if it is one of type.NAME. */
+void sieve_names_follow(struct sieve_names *n, const sluice_v1_Setting *change);
+
 struct sieve {
     /* Gives VERDICT_DUPLICATE to the block's trades that the log has under other ids, and
      * VERDICT_CONFLICT to those that must stay in the file. If it has searched, it sets the block's
@@ -33,6 +44,11 @@ struct sieve {
     void (*sift)(struct sieve *s, struct sifting *file, struct block *b);
     /* Adds a record's trades to the mix. It runs on the cluster thread, and may be NULL. */
     void (*mix)(struct sieve_mix *mix, const struct block_view *record);
+    /* These run on the cluster thread, and may both be NULL. The first fills in the names that it
+     * knows to have been given before an index. The second returns a name's number now, or 0. */
+    void (*names_before)(void *arg, uint64_t index, struct sieve_names *ret);
+    unsigned (*type_number)(void *arg, const char *name);
+    void *arg;
 };
 
 /* Borrows the sieve until cluster_halt(). A node that has leases reconciles only with one. */

@@ -11,7 +11,8 @@
  * operator decides about those. The outputs of this cluster's flows are not offered either. Their
  * events run through the flow again, and an old output would name a place of the abandoned log, or
  * be in conflict with the new one. The reports of collectors follow the events before them.
- * Trades that the log has under other ids are left out first (sieve.h).
+ * Trades that the log has under other ids are left out first (sieve.h). Events of the users'
+ * types go by the type's name, and a name that the log lacks ends the reconcile.
  *
  * A file of which all was offered, and nothing was in conflict, gets another name, once both
  * regions have its events: until then a failover may take them out of the log again, and the file
@@ -301,6 +302,8 @@ static int open_next(struct cluster *c)
     if (e < 0)
         return end(c, e, "node %u: %s cannot be read: %s", c->config.node, f->name,
                    e == -EILSEQ ? "it is damaged" : strerror(-e));
+    if (r->reader.sieve != NULL && r->reader.sieve->names_before != NULL)
+        r->reader.sieve->names_before(r->reader.sieve->arg, f->head.first, &r->reader.names);
     tdestroy(r->sifting.taken, free);
     r->sifting = (struct sifting){ .first = f->head.first };
     r->ended = false;
@@ -722,6 +725,11 @@ int reconcile_turn(struct cluster *c, uint64_t now_ns)
     if (r->ended && is_idle(r) && r->broken == -ETIMEDOUT)
         return end(c, r->broken, "node %u: a new leader or a sender has ended its lease; ask again",
                    c->config.node);
+    if (r->ended && is_idle(r) && r->broken == -ENOMSG)
+        return end(c, r->broken,
+                   "node %u has events of the type %s, which the cluster lacks now: register it "
+                   "again with `sluice schema set` or `sluice config set`, and repeat the command",
+                   c->config.node, r->reader.unnamed);
     if (r->ended && is_idle(r) && r->broken < 0)
         return end(c, r->broken, "node %u: %s %s%s", c->config.node, r->file[r->at].name,
                    r->broken == -ENOKEY ? "needs its key: " : "is damaged",

@@ -4,9 +4,11 @@
 #include "cluster/failover/reconcile_read.h"
 
 #include <errno.h>
+#include <pb_decode.h>
+#include <stdlib.h>
 #include <string.h>
 
-#include "base/protobuf/wire.h"
+#include "base/protobuf/event_type.h"
 #include "cluster/cluster.h"
 #include "cluster/log/block_join.h"
 #include "cluster/log/gaps_head.h"
@@ -51,7 +53,71 @@ uint32_t reconcile_name_bit(const sluice_v1_ReconcileRequest *request, const cha
     return 0;
 }
 
-/* Counts a record, and keeps its events or reports for the caller. Returns 0 or -EILSEQ. */
+void sieve_names_follow(struct sieve_names *n, const sluice_v1_Setting *change)
+{
+    const char *const name = change->key + strlen("type.");
+
+    if (strncmp(change->key, "type.", strlen("type.")) != 0 || strlen(name) >= sizeof n->of[0])
+        return;
+    const unsigned long named = strtoul(change->value, NULL, 10) - SIEVE_TYPE_MIN;
+
+    /* A number that has a name gets no other one, so such a change had no effect. */
+    if (named < SIEVE_TYPES && n->of[named][0] != '\0')
+        return;
+    for (unsigned i = 0; i < SIEVE_TYPES; i++) {
+        if (strcmp(n->of[i], name) == 0)
+            n->of[i][0] = '\0';
+    }
+    if (named < SIEVE_TYPES)
+        strcpy(n->of[named], name);
+}
+
+static void take_setting(struct reconcile_reader *r, const struct log_record *record,
+                         const void *payload)
+{
+    pb_istream_t in = pb_istream_from_buffer(payload, record->payload_bytes);
+    sluice_v1_Setting change;
+
+    if (pb_decode_ex(&in, sluice_v1_Setting_fields, &change, PB_DECODE_NULLTERMINATED))
+        sieve_names_follow(&r->names, &change);
+}
+
+/* Finds the numbers that the types of a record have now. Returns 0 or -ENOMSG. */
+static int find_numbers(struct reconcile_reader *r, const struct block_view *v)
+{
+    memset(r->number, 0, sizeof r->number);
+    if (r->sieve == NULL || r->sieve->type_number == NULL)
+        return 0;
+    for (uint32_t i = 0; i < v->header->events; i++) {
+        const unsigned own = v->desc[i].type - SIEVE_TYPE_MIN;
+
+        if (own >= SIEVE_TYPES || r->number[own] != 0 || r->names.of[own][0] == '\0')
+            continue;
+        r->number[own] = (uint8_t)r->sieve->type_number(r->sieve->arg, r->names.of[own]);
+        if (r->number[own] == 0) {
+            r->unnamed = r->names.of[own];
+            return -ENOMSG;
+        }
+    }
+    return 0;
+}
+
+/* Gives these numbers to the block's events from `first` on. */
+static void renumber(const struct reconcile_reader *r, struct block *b, uint32_t first)
+{
+    assert(first <= b->events);
+    for (uint32_t i = first; i < b->events; i++) {
+        const unsigned own = b->type[i] - SIEVE_TYPE_MIN;
+
+        if (own >= SIEVE_TYPES || r->number[own] == 0)
+            continue;
+        assert(r->number[own] >= SIEVE_TYPE_MIN);
+        b->type[i] = b->desc[i].type = r->number[own];
+        event_type_set(block_payload(b) + b->desc[i].offset, b->desc[i].bytes, b->type[i]);
+    }
+}
+
+/* Counts a record, and keeps its events or reports. Returns 0, -EILSEQ or -ENOMSG. */
 static int take_record(struct reconcile_reader *r, const struct log_record *record,
                        const void *payload)
 {
@@ -67,6 +133,8 @@ static int take_record(struct reconcile_reader *r, const struct log_record *reco
         r->reports = (const struct gaps_head *)payload + 1;
         r->reports_bytes = record->payload_bytes - sizeof(struct gaps_head);
     }
+    if (record->type == LOG_SETTING)
+        take_setting(r, record, payload);
     if (record->type != LOG_EVENTS)
         return 0;
     if (block_view(&v, payload, record->payload_bytes) < 0)
@@ -76,6 +144,8 @@ static int take_record(struct reconcile_reader *r, const struct log_record *reco
         return 0;
     if (r->is_covered)
         r->covered += v.header->events;
+    else if (find_numbers(r, &v) < 0)
+        return -ENOMSG;
     else
         r->pending = v;
     return 0;
@@ -91,6 +161,7 @@ static void join_pending(struct reconcile_reader *r, struct block *b)
     if (b->events > 0 && ((r->mix.rows & r->mix.longs) != 0 || !block_join_fits(b, &r->pending)))
         return;
     block_join_record(b, &r->pending);
+    renumber(r, b, b->events - r->pending.header->events);
     r->pending.header = NULL;
 }
 

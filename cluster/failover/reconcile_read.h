@@ -26,12 +26,17 @@ struct reconcile_reader {
     uint64_t events;  /* read so far */
     uint64_t covered; /* of these, left out because of is_covered */
     uint64_t others;  /* settings and audit entries */
+
+    struct sieve_names names;    /* that the types had in the lost history, at the last record */
+    uint8_t number[SIEVE_TYPES]; /* that the pending record's types have now; 0: the same */
+    const char *unnamed;         /* after -ENOMSG: the name that no type has now */
 };
 
 enum { RECONCILE_READ_MORE, RECONCILE_READ_FULL, RECONCILE_READ_END };
 
 /* Appends the next records to b, which is not sealed. Returns one of the values above, or a
- * negative errno. It returns RECONCILE_READ_MORE after a turn's share, and at reports. */
+ * negative errno. It returns RECONCILE_READ_MORE after a turn's share, and at reports. Events get
+ * the number that their type's name has now, and -ENOMSG means that it has none. */
 int reconcile_read(struct reconcile_reader *r, struct block *b);
 
 /* Returns the bit that stands for this file in `covered`, or 0 if the request does not name it. */

@@ -28,6 +28,13 @@ int sluice_ask_trades(struct sluice_client **ret, const struct sluice_options *o
                       sluice_refusal_fn on_refusal);
 /* The YAML from the first welcome that had it, valid until sluice_close(); NULL: none had. */
 const char *sluice_format_mapping(struct sluice_client *c);
+/* The number of a type of the users', as sluice_send_custom() finds it; or an error. */
+int client_await_type(struct sluice_client *c, const char *name, int timeout_ms);
+/* For a type whose name the server lacks: has the last welcome given its number to another type?
+ * Then ret gets a sentence that names both. */
+#define CLIENT_CLASH_BYTES 160u
+bool client_type_clashes(struct sluice_client *c, unsigned type, const char *name,
+                         char ret[CLIENT_CLASH_BYTES]);
 /* As the last welcome said; 0: it did not. */
 uint64_t sluice_welcome_epoch(struct sluice_client *c);
 uint64_t sluice_withdrawn_last(const struct sluice_client *c);

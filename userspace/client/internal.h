@@ -261,9 +261,6 @@ uint64_t client_deadline(int timeout_ms);
 /* One wait on `room`, with the mutex held. -ETIMEDOUT once the deadline has passed. */
 int client_wait(struct sluice_client *c, int timeout_ms, uint64_t deadline);
 
-/* types.c: the number of a type of the users', as sluice_send_custom() finds it; or an error. */
-int client_await_type(struct sluice_client *c, const char *name, int timeout_ms);
-
 /* feed_report.c. Between two frames: puts a queued report into `control`, or refuses it. Returns
  * false if there is none to send. */
 bool feed_report_start(struct sluice_client *c);

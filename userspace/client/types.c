@@ -5,6 +5,7 @@
  * Thread:  any, under the client's mutex.
  */
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
@@ -47,6 +48,23 @@ int client_await_type(struct sluice_client *c, const char *name, int timeout_ms)
     }
     pthread_mutex_unlock(&c->mutex);
     return rc;
+}
+
+bool client_type_clashes(struct sluice_client *c, unsigned type, const char *name,
+                         char ret[CLIENT_CLASH_BYTES])
+{
+    bool clashes = false;
+
+    pthread_mutex_lock(&c->mutex);
+    for (uint32_t i = 0; i < c->types && !clashes; i++) {
+        clashes = c->type[i].type == type && strcasecmp(c->type[i].name, name) != 0;
+        if (clashes)
+            snprintf(ret, CLIENT_CLASH_BYTES,
+                     "the other cluster has no type %s, and its number %u is %s there", name, type,
+                     c->type[i].name);
+    }
+    pthread_mutex_unlock(&c->mutex);
+    return clashes;
 }
 
 int sluice_type(struct sluice_client *c, const char *name)

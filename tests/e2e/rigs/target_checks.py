@@ -457,7 +457,8 @@ def test_other_sluice():
     address = "127.0.0.1:%d" % node.port
     with Refusing() as nobody, Scripted(never) as silent:
         cluster_takes(node, {"tcp": "127.0.0.1:%d, %s" % (nobody.port, address)})
-        send([Event(body=bytes(5000)), Event()], refused={0: "too large"}, **FAILURE)
+        large = Event(message=ev.Event(type=66, source="feed", id=b"large", custom={"body": bytes(5000)}))
+        send([large, Event()], refused={0: "too large"}, **FAILURE)
         cluster_takes(node, {"udp": address})
         target({"tcp": "127.0.0.1:%d" % nobody.port})
         send([Event()], "failed", "refused")

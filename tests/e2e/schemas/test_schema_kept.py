@@ -160,4 +160,4 @@ def test_nothing_is_written_before_the_upgrade_is_finished() -> None:
         said = node.cli("schema", "set", "execution", FIRST.descriptors, "Execution", code=4).stderr
         assert b"upgrade" in said and b"type.execution" not in node.cli("config", "get").stdout
         node.cli("cluster", "upgrade", "finish")
-        register(node, FIRST)
+        node.insist("schema", "set", "execution", FIRST.descriptors, "Execution")

@@ -179,7 +179,7 @@ static void join_nothing(struct sieve_mix *mix, const struct block_view *record)
 
 static void eight_blocks_go_ahead_of_a_stalled_region_and_a_kept_file_covers_none(void **state)
 {
-    static struct sieve sieve = { sift_nothing, join_nothing };
+    static struct sieve sieve = { .sift = sift_nothing, .mix = join_nothing };
     sluice_v1_NodeStatus status;
     unsigned longer, shorter;
 

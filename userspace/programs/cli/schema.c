@@ -58,7 +58,8 @@ static const struct flag flags[] = {
       "where protoc looks for imports, before the folder of FILE\nand the current one; can be "
       "repeated" },
     { "number", "NUMBER", FLAG_NUMBER(number, SETTINGS_CUSTOM_MIN, SETTINGS_TYPES - 1),
-      "the number of a new type, from 64 to 126; by default, an\nunused one that follows from its name" },
+      "the number of a new type, from 64 to 126; by default, an\n"
+      "unused one that follows from its name" },
     { "dry-run", NULL, FLAG_BOOL(dry_run), "only check the schema, and show what would change" },
     { "yes", NULL, FLAG_BOOL(yes), "do not ask for confirmation" },
     { .name = NULL },

@@ -384,6 +384,7 @@ static void set_sieve(struct pipeline *p)
                                          .arg = p };
     p->has_trade_node = true;
     trade_sieve_init(&p->sieve, &p->trade_node);
+    pipeline_give_names(p, &p->sieve.sieve);
     cluster_set_sieve(p->cluster, &p->sieve.sieve);
 }
 

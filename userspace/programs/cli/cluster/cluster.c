@@ -180,7 +180,8 @@ static const struct cluster_command {
                  "`sluice cluster rejoin`.\n"
                  "\n"
                  "Withdrawals that the failover lost are not repeated, so withdrawn events can\n"
-                 "reappear. `sluice cluster orphans` lists these withdrawals.\n",
+                 "reappear. `sluice cluster orphans` lists these withdrawals. Lost settings and\n"
+                 "schemas are not repeated either.\n",
         .examples = "  sluice cluster reconcile\n",
         .exits = SUBCOMMAND_EXITS("a member is unreachable, or events remain to be resubmitted") },
       cluster_reconcile },

@@ -17,7 +17,7 @@
 #define REJOIN_S_MAX   600
 #define LOSES_WITHDRAWALS                                                                          \
     "A withdrawal or an undo after the end of this region's log is lost, so check `sluice "        \
-    "withdraw list` after the failover."
+    "withdraw list` after the failover. So are changes of settings and schemas."
 
 /* --- failover -----------------------------------------------------------------------------------
  */

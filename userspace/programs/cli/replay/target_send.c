@@ -13,10 +13,12 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/protobuf/event_type.h"
 #include "cli/common/profile.h"
+#include "cli/common/type_names.h"
 #include "cli/replay/origin.h"
-#include "cli/send/send.h"
-#include "client/sluice.h"
+#include "cli/send/send_tcp.h"
+#include "client/format.h"
 #include "proto/wire.pb.h"
 
 #define BATCH_EVENTS 500u
@@ -28,6 +30,9 @@ struct target_send {
     struct send_udp *udp;
     struct send_batch batch;
     char addresses[PROFILE_NODES_MAX * (PROFILE_ADDRESS_MAX + 1)]; /* of a profile, with commas */
+    const struct query_options *origin;
+    struct settings *names; /* of the origin's types; NULL until one is needed */
+    uint64_t unknown;       /* events that were not sent, because the target lacks their type */
 };
 
 static int send_flush(struct target *t)
@@ -63,6 +68,48 @@ static int send_put(struct target *t, const struct event_out *event)
 
 /* --- over TCP --------------------------------------------------------------------------------- */
 
+/* A folder has names only for the types with a schema. */
+static int find_name(struct target_send *s, unsigned type, const char **ret)
+{
+    int rc = CLI_OK;
+
+    if (s->origin->dir != NULL) {
+        *ret = type_name(type);
+        return CLI_OK;
+    }
+    if (s->names == NULL) {
+        s->names = cli_alloc(sizeof *s->names);
+        rc = type_names_fetch(&s->origin->common, s->names);
+    }
+    *ret = s->names->name[type][0] != '\0' ? s->names->name[type] : NULL;
+    return rc;
+}
+
+/* Sends an event of the users' types with the number that its name has at the target. */
+static int tcp_put(struct target *t, const struct event_out *event)
+{
+    struct target_send *s = (struct target_send *)t;
+    const unsigned type = event_type_get(event->event, event->event_bytes);
+    const char *name = NULL;
+    char clash[CLIENT_CLASH_BYTES];
+    int there, rc = type >= SETTINGS_CUSTOM_MIN ? find_name(s, type, &name) : CLI_OK;
+
+    if (rc != CLI_OK || name == NULL)
+        return rc ?: send_put(t, event);
+    there = client_await_type(s->tcp->client, name, 0);
+    if (there < 0 && client_type_clashes(s->tcp->client, type, name, clash))
+        return cli_error(CLI_REFUSED, "%s: register %s there first", clash, name);
+    if (there < 0) {
+        s->unknown++;
+        return CLI_OK;
+    }
+    rc = send_put(t, event);
+    if (rc == CLI_OK)
+        event_type_set(s->batch.data + s->batch.bytes - event->event_bytes, event->event_bytes,
+                       (unsigned)there);
+    return rc;
+}
+
 static int tcp_settle(struct target *t, struct replay_place *place)
 {
     struct target_send *s = (struct target_send *)t;
@@ -93,6 +140,8 @@ static int tcp_end(struct target *t)
     struct send_totals totals;
 
     send_tcp_totals(s->tcp, &totals);
+    totals.refused += s->unknown;
+    totals.by_reason[sluice_v1_Reason_TYPE_UNKNOWN] += s->unknown;
     if (!s->options.quiet || totals.refused > 0)
         fprintf(stderr,
                 "%s accepted %" PRIu64 " events; %" PRIu64
@@ -121,6 +170,7 @@ static void send_close(struct target *t)
 
     send_tcp_close(s->tcp);
     send_udp_close(s->udp);
+    free(s->names);
     free(s);
 }
 
@@ -131,6 +181,7 @@ static struct target_send *open_any(struct target **ret, const struct replay_opt
 
     *ret = &s->target;
     s->target.kind = kind;
+    s->origin = &o->query;
     s->options = (struct send_options){ .address = address,
                                         .producer = o->producer,
                                         .token_file = o->token_file,
@@ -164,8 +215,7 @@ static int check_cluster(const struct target_send *s, const struct replay_option
                      s->options.address);
 }
 
-static const struct target_kind tcp_kind = { send_put, send_flush, tcp_settle, tcp_end,
-                                             send_close };
+static const struct target_kind tcp_kind = { tcp_put, send_flush, tcp_settle, tcp_end, send_close };
 
 int target_tcp_open(struct target **ret, const struct replay_options *o, const char *address)
 {

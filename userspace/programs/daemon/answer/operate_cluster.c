@@ -649,7 +649,7 @@ static int do_reconcile(struct pipeline *p, const struct admin_asker *asker,
             ret->sentence, sizeof ret->sentence,
             "%" PRIu32 " files: %" PRIu64 " events were missing and are in the log now, "
             "%" PRIu64 " were in it, %" PRIu64 " conflict with others of their id, %" PRIu64
-            " entries are no events%s",
+            " entries are no events (settings, schemas or audit)%s",
             sum->files, (uint64_t)sum->accepted, (uint64_t)sum->duplicates,
             (uint64_t)sum->conflicts, (uint64_t)sum->others,
             sum->kept > 0

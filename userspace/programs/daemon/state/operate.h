@@ -35,6 +35,8 @@ int pipeline_recent_settings(void *arg, bool history, admin_setting_fn each, voi
 int pipeline_read_setting(struct committed *log, uint64_t index, sluice_v1_Setting *ret);
 /* Copies the settings that this node has applied. Waits for the cluster thread. */
 int pipeline_settings(struct pipeline *p, struct settings *ret);
+/* Lets a reconcile ask for the names of the users' types. */
+void pipeline_give_names(struct pipeline *p, struct sieve *sieve);
 /* Commits a change that was checked in this epoch, in the asker's name. Returns its
  * index, or a negative errno with a sentence, also if it has had no effect. */
 int64_t pipeline_commit_setting(struct pipeline *p, uint64_t epoch, sluice_v1_Setting *change,

@@ -28,6 +28,38 @@ int pipeline_settings(struct pipeline *p, struct settings *ret)
                         &(struct settings_look){ p->store, .copy = ret });
 }
 
+/* A name that is older than the changes in memory is not found, so its events keep their number,
+ * like those that the log has. */
+static void names_before(void *store, uint64_t index, struct sieve_names *ret)
+{
+    size_t n;
+    const sluice_v1_Setting *change = store_history(store, &n);
+
+    _Static_assert(SIEVE_TYPE_MIN == SETTINGS_CUSTOM_MIN &&
+                       sizeof ret->of[0] == SETTINGS_NAME_BYTES,
+                   "the same names");
+    for (size_t i = 0; i < n && change[i].index < index; i++)
+        sieve_names_follow(ret, &change[i]);
+}
+
+static unsigned type_number(void *store, const char *name)
+{
+    const struct settings *s = store_settings(store);
+
+    for (unsigned type = SETTINGS_CUSTOM_MIN; type < SETTINGS_TYPES; type++) {
+        if (strcmp(s->name[type], name) == 0)
+            return type;
+    }
+    return 0;
+}
+
+void pipeline_give_names(struct pipeline *p, struct sieve *sieve)
+{
+    sieve->names_before = names_before;
+    sieve->type_number = type_number;
+    sieve->arg = p->store;
+}
+
 /* Two changes that were checked at the same time may exclude each other, and then the later one
  * changes nothing (store/state/apply.c). Had the change at this index an effect? */
 static void find_effect(void *arg)

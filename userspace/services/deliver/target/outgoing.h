@@ -13,7 +13,7 @@
 
 struct outgoing {
     size_t n;
-    const void *data[TARGET_BATCH_MAX]; /* in t->out */
+    void *data[TARGET_BATCH_MAX]; /* in t->out */
     size_t bytes[TARGET_BATCH_MAX];
     struct delivery_event *event[TARGET_BATCH_MAX];
     uint32_t reason[TARGET_BATCH_MAX]; /* of the last receipt, by the position in it */

@@ -83,7 +83,7 @@ struct delivery_event {
     uint32_t bytes, enrichment_bytes;
     struct key128 key; /* the same whenever this rule delivers this event in this role */
     /* The attempt sets at most one of these two. */
-    const char *refused; /* the target will never take this one: a constant text */
+    const char *refused; /* the target will never take this one: a text that outlives the attempt */
     bool delivered;      /* the target has confirmed it */
     /* JSON that a flow has made of the event. It takes the place of the event's own JSON, and of
      * its `extra`. NULL: there is none. */

@@ -10,7 +10,9 @@
 #include <pthread.h>
 #include <string.h>
 
+#include "base/protobuf/event_type.h"
 #include "client/format.h"
+#include "config/settings/settings.h"
 #include "deliver/target/outgoing.h"
 #include "proto/wire.pb.h"
 
@@ -21,6 +23,7 @@ struct tcp {
     size_t frame_bytes; /* it shrinks if the server takes less */
     uint32_t first;     /* the server to begin with: another one after each failure */
     struct outgoing outgoing;
+    char clash[SETTINGS_TYPES - SETTINGS_CUSTOM_MIN][CLIENT_CLASH_BYTES]; /* for `refused` */
 
     int status; /* of the last receipt; sluice_flush() orders it, and outgoing.reason */
 
@@ -112,14 +115,85 @@ static unsigned losses_get(struct tcp *c, char ret_why[TARGET_ERROR_BYTES], bool
     return losses;
 }
 
+/* After a wait of ms in vain: returns 0 to wait again, or fails the attempt. */
+static int check_waiting(struct target *t, struct delivery *d, int ms, struct target_outcome *ret)
+{
+    char why[TARGET_ERROR_BYTES];
+
+    /* Each server has had its turn, and one more for a connection that had been idle. */
+    if (losses_get(t->state, why, false) > t->o->hosts + 1 && why[0] != '\0')
+        return attempt_fail(ret, "%s", why);
+    return ms == 0 ? attempt_give_up(ret, d, "the other cluster") : 0;
+}
+
+static int client_fail(struct tcp *c, int e, struct target_outcome *ret)
+{
+    char why[TARGET_ERROR_BYTES];
+
+    losses_get(c, why, false);
+    return attempt_fail(ret, "%s", why[0] != '\0' ? why : strerror(-e));
+}
+
+/* Gives an outgoing event the number that its type's name has in the other cluster, or refuses the
+ * event. Returns 0, or fails the attempt. */
+static int renumber(struct target *t, struct delivery *d, size_t i, struct target_outcome *ret)
+{
+    struct tcp *c = t->state;
+    struct outgoing *o = &c->outgoing;
+    const unsigned type = event_type_get(o->data[i], o->bytes[i]);
+    const char *const name = type >= SETTINGS_CUSTOM_MIN ? d->type_name(type) : NULL;
+    int there, ms;
+
+    /* No setting names the type of alarms, so the other cluster may call it as it likes. */
+    if (name == NULL || (type == SETTINGS_TYPES - 1 && strcmp(name, "alarm") == 0))
+        return 0;
+    do {
+        ms = attempt_step_ms(d->deadline_ns, d->stop);
+        there = client_await_type(c->client, name, ms);
+        if (there == -EAGAIN && check_waiting(t, d, ms, ret) < 0)
+            return -EIO;
+    } while (there == -EAGAIN);
+    if (there == -ENOENT) {
+        char *const clash = c->clash[type - SETTINGS_CUSTOM_MIN];
+
+        o->event[i]->refused = client_type_clashes(c->client, type, name, clash)
+                                   ? clash
+                                   : sluice_reason_name(sluice_v1_Reason_TYPE_UNKNOWN);
+        return 0;
+    }
+    if (there < 0)
+        return client_fail(c, there, ret);
+    event_type_set(o->data[i], o->bytes[i], (unsigned)there);
+    return 0;
+}
+
+/* Leaves the refused events out. */
+static int renumber_all(struct target *t, struct delivery *d, struct target_outcome *ret)
+{
+    struct outgoing *o = &((struct tcp *)t->state)->outgoing;
+    size_t kept = 0;
+
+    if (d->type_name == NULL)
+        return 0;
+    for (size_t i = 0; i < o->n; i++) {
+        if (renumber(t, d, i, ret) < 0)
+            return -EIO;
+        o->data[kept] = o->data[i];
+        o->bytes[kept] = o->bytes[i];
+        o->event[kept] = o->event[i];
+        kept += o->event[i]->refused == NULL;
+    }
+    o->n = kept;
+    return 0;
+}
+
 /* Sends one frame, and waits for its receipt. Returns 0; -EMSGSIZE; or fails the attempt. */
 static int frame_send(struct target *t, struct delivery *d, size_t first, size_t n,
                       struct target_outcome *ret)
 {
     struct tcp *c = t->state;
-    char why[TARGET_ERROR_BYTES];
-    int e = sluice_send(c->client, c->outgoing.data + first, c->outgoing.bytes + first, n, NULL, 0,
-                        NULL);
+    int e = sluice_send(c->client, (const void *const *)c->outgoing.data + first,
+                        c->outgoing.bytes + first, n, NULL, 0, NULL);
 
     for (int ms; e == 0;) {
         ms = attempt_step_ms(d->deadline_ns, d->stop);
@@ -127,18 +201,12 @@ static int frame_send(struct target *t, struct delivery *d, size_t first, size_t
             e = c->status;
             break;
         }
-        /* Each server has had its turn, and one more for a connection that had been idle. */
-        if (losses_get(c, why, false) > t->o->hosts + 1 && why[0] != '\0')
-            return attempt_fail(ret, "%s", why);
-        if (ms == 0)
-            return attempt_give_up(ret, d, "the other cluster");
+        if (check_waiting(t, d, ms, ret) < 0)
+            return -EIO;
     }
     if (e == 0 && c->outgoing.reason[0] == sluice_v1_Reason_BATCH_TOO_LARGE)
         e = -EMSGSIZE;
-    if (e == 0 || e == -EMSGSIZE)
-        return e;
-    losses_get(c, why, false);
-    return attempt_fail(ret, "%s", why[0] != '\0' ? why : strerror(-e));
+    return e == 0 || e == -EMSGSIZE ? e : client_fail(c, e, ret);
 }
 
 static int frames_send(struct target *t, struct delivery *d, struct target_outcome *ret)
@@ -147,6 +215,8 @@ static int frames_send(struct target *t, struct delivery *d, struct target_outco
     char why[TARGET_ERROR_BYTES];
 
     losses_get(c, why, true);
+    if (renumber_all(t, d, ret) < 0)
+        return -EIO;
     for (size_t first = 0; first < c->outgoing.n;) {
         const size_t n = outgoing_fit(&c->outgoing, first, TARGET_BATCH_MAX, c->frame_bytes);
         const int e = frame_send(t, d, first, n, ret);
