@@ -22,6 +22,13 @@ WAYS = {"c": [""], "python": ["send", "send_async", "put", "put_async"], "typesc
 UNKNOWN = {"c": "ENOENT", "python": "INVALID", "typescript": "DataError", "java": "DataException"}
 
 
+def build_c(name: str, out: Path) -> str:
+    subprocess.run(["gcc", "-Wall", "-Werror", "-I", Path(ROOT, "userspace/client"), "-o", out / name,
+                    HERE / f"{name}.c", Path(BIN, "libsluice.a"), "-lprotobuf-nanopb", "-lssl", "-lcrypto",
+                    "-lpthread"], check=True)
+    return str(out / name)
+
+
 def build(language: str, firm: Proto, out: Path, address: str, way: str) -> list[str]:
     """Returns the command that runs the language's program."""
     def run(*command: object) -> None:
@@ -30,9 +37,7 @@ def build(language: str, firm: Proto, out: Path, address: str, way: str) -> list
     if language == "typescript":
         return ["node", str(HERE / "send.mjs"), address, firm.source]
     if language == "c":
-        run("gcc", "-Wall", "-Werror", "-I", Path(ROOT, "userspace/client"), "-o", out / "send", HERE / "send.c",
-            Path(BIN, "libsluice.a"), "-lprotobuf-nanopb", "-lssl", "-lcrypto", "-lpthread")
-        return [str(out / "send"), address]
+        return [build_c("send", out), address]
     run("protoc", "-I", os.path.dirname(firm.source), f"--{language}_out={out}", firm.source)
     if language == "python":
         return ["env", f"PYTHONPATH={out}:{ROOT}/userspace/python", "/usr/bin/python3", "-B", str(HERE / "send.py"),
@@ -62,3 +67,21 @@ def test_a_running_producer_sends_a_new_type(language: str, way: str, tmp_path: 
         events = sluice.Client(addresses(node)).subscribe(where={"type": ["execution"]}, start="first", end="now")
         assert [(e.id, e.symbol, type(good).FromString(e.body or b"")) for e in events] == [
             ("good", "AAPL", good), ("empty", "AAPL", type(good)())]
+
+
+def test_c_fails_a_queued_batch_whose_type_has_lost_its_number(tmp_path: Path) -> None:
+    with single_node() as node:
+        node.set("type.fill", "100")
+        with subprocess.Popen([build_c("queued", tmp_path), addresses(node)[0]], stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE, bufsize=0) as program:
+            try:
+                assert program.stdin and program.stdout and program.stdout.readline() == b"connected\n"
+                node.set("type.fill", "")
+                node.set("type.limit", "100")
+                node.stop()
+                program.stdin.write(b"\n")
+                assert program.stdout.readline() == b"0\n"
+                node.start()
+                assert program.communicate(timeout=WAIT_S)[0] == b"ENOENT\n"
+            finally:
+                program.kill()

@@ -425,8 +425,9 @@ static int room_get(struct sluice_client *c, const struct request *r, int timeou
     }
 }
 
-static int batch_send(struct sluice_client *c, const void *const *event, const size_t *event_bytes,
-                      size_t n, void *user, int timeout_ms, uint64_t fence, uint64_t *ret_request)
+static int batch_send(struct sluice_client *c, const sluice_v1_TypeName *type,
+                      const void *const *event, const size_t *event_bytes, size_t n, void *user,
+                      int timeout_ms, uint64_t fence, uint64_t *ret_request)
 {
     const bool may_halt = !thread_is_self(&c->thread); /* a callback's thread has to send on */
     struct request *r;
@@ -439,6 +440,8 @@ static int batch_send(struct sluice_client *c, const void *const *event, const s
     rc = request_make(&r, c, event, event_bytes, n, user);
     if (rc < 0)
         return rc;
+    if (type != NULL)
+        r->type = *type;
     if (!may_halt)
         timeout_ms = 0;
     pthread_mutex_lock(&c->mutex);
@@ -468,13 +471,20 @@ static int batch_send(struct sluice_client *c, const void *const *event, const s
 int sluice_send(struct sluice_client *c, const void *const *event, const size_t *event_bytes,
                 size_t n, void *user, int timeout_ms, uint64_t *ret_request)
 {
-    return batch_send(c, event, event_bytes, n, user, timeout_ms, 0, ret_request);
+    return batch_send(c, NULL, event, event_bytes, n, user, timeout_ms, 0, ret_request);
+}
+
+int client_send_named(struct sluice_client *c, const sluice_v1_TypeName *type,
+                      const void *const *event, const size_t *event_bytes, size_t n, void *user,
+                      int timeout_ms, uint64_t *ret_request)
+{
+    return batch_send(c, type, event, event_bytes, n, user, timeout_ms, 0, ret_request);
 }
 
 int sluice_send_fenced(struct sluice_client *c, const void *const *event, const size_t *event_bytes,
                        size_t n, void *user, int timeout_ms, uint64_t fence)
 {
-    return batch_send(c, event, event_bytes, n, user, timeout_ms, fence, NULL);
+    return batch_send(c, NULL, event, event_bytes, n, user, timeout_ms, fence, NULL);
 }
 
 int sluice_flush(struct sluice_client *c, int timeout_ms)

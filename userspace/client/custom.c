@@ -9,6 +9,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -44,8 +45,9 @@ static uint8_t *event_put(uint8_t *to, const struct sluice_custom *e, unsigned t
     return bytes_put(to, sluice_v1_Custom_body_tag, e->body, e->body_bytes);
 }
 
-static int events_send(struct sluice_client *c, unsigned type, const struct sluice_custom *event,
-                       size_t n, void *user, int timeout_ms, uint64_t *ret_request)
+static int events_send(struct sluice_client *c, const sluice_v1_TypeName *type,
+                       const struct sluice_custom *event, size_t n, void *user, int timeout_ms,
+                       uint64_t *ret_request)
 {
     size_t room = 0;
 
@@ -62,11 +64,11 @@ static int events_send(struct sluice_client *c, unsigned type, const struct slui
 
     for (size_t i = 0; rc == 0 && i < n; i++) {
         data[i] = at;
-        bytes[i] = (size_t)(event_put(at, &event[i], type) - at);
+        bytes[i] = (size_t)(event_put(at, &event[i], type->type) - at);
         at += bytes[i];
         assert(at <= buffer + room);
     }
-    rc = rc ?: sluice_send(c, data, bytes, n, user, timeout_ms, ret_request);
+    rc = rc ?: client_send_named(c, type, data, bytes, n, user, timeout_ms, ret_request);
     free(buffer);
     free(bytes);
     free(data);
@@ -79,7 +81,10 @@ int sluice_send_custom(struct sluice_client *c, const char *type, const struct s
     if (n == 0 || !type || c->reading)
         return -EINVAL;
     const int number = client_await_type(c, type, thread_is_self(&c->thread) ? 0 : timeout_ms);
+    sluice_v1_TypeName named = { .type = (uint32_t)number };
 
-    return number < 0 ? number
-                      : events_send(c, (unsigned)number, event, n, user, timeout_ms, ret_request);
+    if (number < 0)
+        return number;
+    snprintf(named.name, sizeof named.name, "%s", type);
+    return events_send(c, &named, event, n, user, timeout_ms, ret_request);
 }

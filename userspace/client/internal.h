@@ -75,8 +75,9 @@ struct request {
     uint64_t first_sent_ns, sent_ns;
     uint64_t connection; /* the last one on which it was sent completely */
     uint32_t attempts, events;
-    bool nameless;         /* an event has no id */
-    bool has_assigned_ids; /* they begin with id_prefix (ids.h) */
+    sluice_v1_TypeName type; /* of sluice_send_custom(); else its number is 0 */
+    bool nameless;           /* an event has no id */
+    bool has_assigned_ids;   /* they begin with id_prefix (ids.h) */
     uint8_t id_prefix[CLIENT_ID_PREFIX_BYTES];
     size_t bytes;
     bool waiting; /* in the heap of waiting requests, until due_ns */
@@ -260,6 +261,13 @@ int client_poll(struct sluice_client *c, int fd, short events, uint64_t deadline
 uint64_t client_deadline(int timeout_ms);
 /* One wait on `room`, with the mutex held. -ETIMEDOUT once the deadline has passed. */
 int client_wait(struct sluice_client *c, int timeout_ms, uint64_t deadline);
+
+/* types.c, with the mutex held: the number that the last welcome has for this name, or 0. */
+int client_own_type(const struct sluice_client *c, const char *name);
+/* client.c: as sluice_send(). The batch is sent only to a server that gives `type` this name. */
+int client_send_named(struct sluice_client *c, const sluice_v1_TypeName *type,
+                      const void *const *event, const size_t *event_bytes, size_t n, void *user,
+                      int timeout_ms, uint64_t *ret_request);
 
 /* feed_report.c. Between two frames: puts a queued report into `control`, or refuses it. Returns
  * false if there is none to send. */

@@ -130,6 +130,8 @@ static int requests_gather(struct sluice_client *c, struct iovec *iov)
             break;
         if (r->bytes > c->frame_bytes_max || r->events > c->batch_events_max)
             status = -EMSGSIZE;
+        else if (r->type.type != 0 && client_own_type(c, r->type.name) != (int)r->type.type)
+            status = -ENOENT;
         else if (left == 0 && offset == 0 && c->is_stale && c->is_stale(c->options.arg, r->user))
             status = -ETIME;
         if (status < 0) {

@@ -98,7 +98,8 @@ struct sluice_receipt {
     int status; /* 0: decided by the server, outcomes are valid. Else there are no outcomes, and
                  * what was sent before (attempts > 0) may or may not have been accepted:
                  * -ECANCELED: closed before an answer came; -EPROTO, -EACCES: the client was
-                 * refused for good; -EMSGSIZE: more than the server now connected takes */
+                 * refused for good; -EMSGSIZE: more than the server now connected takes;
+                 * -ENOENT: the type of sluice_send_custom() is gone, or has another number now */
     uint64_t epoch, term;
     int durability; /* enum sluice_durability: of what is accepted or a duplicate; 0: nothing is */
     size_t outcomes;

@@ -18,8 +18,7 @@ _Static_assert(sizeof(((sluice_v1_Welcome *)0)->types) ==
                    CLIENT_TYPES_MAX * sizeof(sluice_v1_TypeName),
                "kept as they came");
 
-/* With the mutex held. Returns the number of a type of the users', or 0. */
-static int own_type(const struct sluice_client *c, const char *name)
+int client_own_type(const struct sluice_client *c, const char *name)
 {
     for (uint32_t i = 0; i < c->types; i++)
         if (c->type[i].type <= EVENT_TYPE_MAX && strcasecmp(c->type[i].name, name) == 0)
@@ -33,7 +32,7 @@ int client_await_type(struct sluice_client *c, const char *name, int timeout_ms)
     int rc;
 
     pthread_mutex_lock(&c->mutex);
-    while ((rc = own_type(c, name)) == 0) {
+    while ((rc = client_own_type(c, name)) == 0) {
         rc = c->closing || c->is_finishing ? -ECANCELED : c->failed;
         if (rc == 0 && now_ns < c->types_fresh_ns)
             rc = -ENOENT;
@@ -83,8 +82,8 @@ int sluice_type(struct sluice_client *c, const char *name)
     rc = c->stats.connects > 0 ? -ENOENT : -ENOTCONN;
     if (rc == -ENOENT && strcasecmp(name, "bar") == 0) /* unless a user's type has that name */
         rc = sluice_v1_EventType_BAR;
-    if (own_type(c, name) != 0)
-        rc = own_type(c, name);
+    if (client_own_type(c, name) != 0)
+        rc = client_own_type(c, name);
     pthread_mutex_unlock(&c->mutex);
     return rc;
 }

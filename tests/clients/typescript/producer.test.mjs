@@ -54,6 +54,23 @@ test('a new name of a type costs one connection and keeps the order, and an unkn
   assert.deepEqual(warnings, []);
 });
 
+test('a repeated event takes its number from the new connection, or fails if its name is gone', async (t) => {
+  const { node, peer, producer, send } = await start(t);
+  const own = (typeName, id) => producer.send({ type: 'custom', typeName, source: 's', id, body: 'x' });
+  const [, gone] = [send('a'), own('gone', 'b'), own('moved', 'c')];
+  await accepts(peer, 'a');
+  const second = await node.accept({ types: [{ type: 70, name: 'gone' }, { type: 71, name: 'moved' }] });
+  assert.equal((await second.batch()).ids, 'bc');
+  second.socket.destroy();
+  const types = [{ type: 70, name: 'limit' }, { type: 72, name: 'moved' }];
+  assert.equal(await (await node.accept({ types })).frame(), undefined); // it asks once more for the missing name
+  const batch = await (await node.accept({ types })).batch();
+  assert.deepEqual([batch.ids, batch.events.map((event) => pb.Event.decode(event).type)], ['c', [72]]);
+  batch.answer();
+  await assert.rejects(gone, { name: 'DataError' });
+  await producer.close();
+});
+
 test('a program that never awaits has a bounded queue, a warning, and a failed close', async (t) => {
   const { advance, peer, producer, warnings, send } = await start(t, { windowEvents: 2 });
   send('x'.repeat(500));

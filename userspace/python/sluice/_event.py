@@ -19,6 +19,17 @@ class Level(NamedTuple):
     orders: int = 0
 
 
+class Named(bytes):
+    """An event of a user's type, or its head. The name counts, because each cluster numbers the types by itself."""
+    type_name: str
+
+
+def with_name(data: bytes, name: str) -> Named:
+    out = Named(data)
+    out.type_name = name
+    return out
+
+
 class Received:
     """Keeps an event's bytes and share in slots, so that vars() and dataclasses.asdict() show only its fields."""
     __slots__ = ("_raw", "_share")
@@ -248,5 +259,5 @@ def read_event(data: bytes, own_types: Mapping[int, str]) -> Event:
                   node=added.get(3) or None, region=added.get(4) or None, session=SESSIONS.get(added.get(5, 0)),
                   record_time_ns=added.get(6) or None,
                   id_assigned=bool(added.get(7)), risk=dict(pb.fields(added[8])).get(1, 0) if 8 in added else None)
-    event._raw = data
+    event._raw = with_name(data, own_types[number].lower()) if number in own_types else data
     return event

@@ -16,7 +16,7 @@ import pyarrow.compute as pc
 
 from . import _protobuf as pb, _rows as rows, _values as values
 from ._errors import DataError
-from ._event import DETAILS, KINDS, TYPE_NAMES
+from ._event import DETAILS, KINDS, TYPE_NAMES, Named, with_name
 from ._hidden import BAR_HEAD
 from ._tables import decimal_words
 
@@ -408,6 +408,7 @@ def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
     for column in objects.values():
         columns.unusual |= [cell is not None for cell in column]
     numbers, invalid = np.arange(first_row, first_row + columns.n), []
+    own_types: dict[int, str] = {}  # by the row's number
     if columns.unusual.any():
         encoded: list[tuple[bytes | None, ...]] = []
         unusual = pa.array(columns.unusual)
@@ -421,6 +422,8 @@ def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
                 event = str(e)
             if isinstance(event, str):
                 invalid.append(rows.refusal_of(number, event))
+            elif isinstance(event.head, Named):
+                own_types[number] = event.head.type_name
             encoded.append((None,) * len(parts) if isinstance(event, str) else event)
         parts = [pc.replace_with_mask(part, unusual, pa.array(slow, pa.binary()))
                  for part, slow in zip(parts, zip(*encoded))]
@@ -439,5 +442,8 @@ def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
     if rules.hidden and any(one.startswith(BAR_HEAD) for one in heads):
         rules.hidden.check(zip(numbers.tolist(), head.to_numpy(zero_copy_only=False),
                                rest.to_numpy(zero_copy_only=False)))
-    events = delimited(1, join(head, delimited(3, ids), rest, apart))
-    return rows.Chunk(numbers.tolist(), events.to_numpy(zero_copy_only=False).tolist(), invalid)
+    events = delimited(1, join(head, delimited(3, ids), rest, apart)).to_numpy(zero_copy_only=False).tolist()
+    if own_types:
+        events = [with_name(event, own_types[n]) if n in own_types else event
+                  for n, event in zip(numbers.tolist(), events)]
+    return rows.Chunk(numbers.tolist(), events, invalid)

@@ -307,6 +307,7 @@ class Connection:
         self.freshness: bytes = dict(welcome).get(13, b"")  # only for a connection that reads
         names = [dict(pb.fields(value)) for field, value in welcome if field == 7]
         self.types: dict[int, str] = {name[1]: name[2].decode() for name in names}
+        cluster.asked_types = cluster.asked_types[0], self.type_numbers()  # an older answer no longer counts
         cluster.accepted.add((history, reads))
         cluster.is_refusal_logged = False
 

@@ -11,11 +11,14 @@ import pyarrow.parquet
 BATCH_ROWS = 65536
 
 
-def texts(column: Any, name: str) -> Any:
+def texts(column: Any, name: str, is_export: bool) -> Any:
     """Gives times in UTC if they have a zone, decimals without their padding, and NaN as an empty cell."""
     if pa.types.is_dictionary(column.type):
         column = column.dictionary_decode()
     if pa.types.is_nested(column.type):
+        if is_export and pa.types.is_struct(column.type) and column.null_count < len(column):
+            raise ValueError(f"the column {name!r} has decoded messages, which cannot be sent: export the events with "
+                             "`sluice query --json` and send that, or use `sluice replay`")
         if any(column.to_pylist()):
             raise ValueError(f"the column {name!r} has lists or maps, which only Python's client.send(FILE) takes")
         return pa.nulls(len(column), pa.string())
@@ -42,7 +45,7 @@ def main() -> None:
         file = pyarrow.parquet.ParquetFile(sys.stdin.buffer, buffer_size=1 << 20, pre_buffer=False)
         names = column_names(file.schema_arrow)
         for at, batch in enumerate(file.iter_batches(BATCH_ROWS, use_threads=False)):
-            columns = [texts(batch.column(name), name) for name in names]
+            columns = [texts(batch.column(name), name, "ingestion_id" in names) for name in names]
             pyarrow.csv.write_csv(pa.record_batch(columns, list(names.values())), sys.stdout.buffer,
                                   pyarrow.csv.WriteOptions(include_header=at == 0))
         sys.stdout.buffer.flush()

@@ -19,7 +19,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from . import _protobuf as pb, _values as values
 from ._errors import DataError, Refusal
-from ._event import CUSTOM, DETAILS, KINDS, OTHER, TYPE_NAMES, Detail, Event, Level, read_event
+from ._event import CUSTOM, DETAILS, KINDS, OTHER, TYPE_NAMES, Detail, Event, Level, Named, with_name, read_event
 from ._hidden import BAR_HEAD, HiddenBars
 from ._shapes import Encoder, Parts, compile_shape, decline
 
@@ -47,6 +47,8 @@ TYPE_TAG, SOURCE_TAG, ID_TAG, ENRICHMENT_TAG = 0x08, 0x12, 0x1a, 0x7a
 ID_DISTANCE = 1 << 18
 SHAPES_MAX = 256
 NO_SYMBOL = 'give symbol="NAME" or rename={"COLUMN": "symbol"}, or symbol="" for events that have none'
+UNKNOWN_TYPE = "the type %r is not known; `sluice schema set` registers a type of your own"
+COPY_ADVICE = "export the events with `sluice query --json` and give that to `sluice send`, or use `sluice replay`"
 PLACEHOLDER = "PLACEHOLDER"  # in place of the reason of a Refusal: the row is skipped
 # By a price: the size that an event with it may lack, and usual names of that size.
 SIZE_NAMES = {"open": ("volume", "v|vol|(total|base|tick|real)?(volume|vol|qty|quantity)|shares(traded)?|contracts"),
@@ -403,14 +405,15 @@ def encode(given: Mapping[str, Any], rules: Rules) -> Encoded | Skipped:
     number = type_number(type_name, rules.own_types)
     if number == OTHER and not is_whole:
         if not rules.is_own_type(type_name.lower()):
-            raise ValueError(f"the type {type_name!r} is not known; `sluice schema set` registers a type of your own")
+            raise ValueError(UNKNOWN_TYPE % type_name)
         number = rules.own_types[type_name.lower()]
     kind = TYPE_NAMES.get(number, "")
     detail = DETAILS.get(kind, CUSTOM)
     decoded = [name.removeprefix(DECODED) for name in row if name.startswith(DECODED)]
     if decoded and not (rules.other_columns == "skip" and (kind or "body" in row)):
-        raise ValueError(f"{decoded[0]} is a field of a message, and cannot be sent as a column: put the whole message "
-                         "into the column body, and drop the columns of its fields")
+        advice = (COPY_ADVICE if "ingestion_id" in row and "body" not in row
+                  else "put the whole message into the column body, and drop the columns of its fields")
+        raise ValueError(f"{decoded[0]} is a field of a message, and cannot be sent as a column: {advice}")
     foreign = row.keys() & DETAIL_MEMBERS - set(detail.names)
     if foreign and "ingestion_id" not in row:  # a copy of a trade may come with its quote
         raise ValueError(f"a {type_name} has no {min(foreign)}")
@@ -438,6 +441,8 @@ def encode(given: Mapping[str, Any], rules: Rules) -> Encoded | Skipped:
                     + pb.text(3, type_name if number == OTHER else "") + pb.text(4, envelope)
                     + pb.number(5, read(row, "timestamp_assigned", values.flag)))
     head = pb.number(1, number) + pb.text(2, read(row, "source", values.text))
+    if type_name.lower() in rules.own_types:
+        head = with_name(head, type_name.lower())
     return Encoded(head, read(row, "id", id_bytes) or b"", rest,
                    b"".join(attribute(key, apart[key]) for key in sorted(apart)))
 
@@ -448,6 +453,12 @@ def source_of(event: bytes) -> bytes:
     for _ in range(3):
         length, at = pb.read_varint(event, at + 1)
     return event[at:at + length]
+
+
+def renumbered(event: Named, number: int) -> Named:
+    """This field of an EventBatch with another type. The type comes first, and its number has one byte."""
+    at = pb.read_varint(event, 1)[1] + 1
+    return event if event[at] == number else with_name(event[:at] + bytes([number]) + event[at + 1:], event.type_name)
 
 
 def split_serialized(data: bytes, rules: Rules) -> Encoded | str:
@@ -466,6 +477,11 @@ def split_serialized(data: bytes, rules: Rules) -> Encoded | str:
     if not (source and first.get(TYPE_TAG)):
         return "type is missing" if source else "source is missing"
     head = pb.number(1, first[TYPE_TAG]) + pb.text(2, source)
+    if isinstance(data, Named):
+        if rules.is_own_type(data.type_name):
+            head = with_name(pb.number(1, rules.own_types[data.type_name]) + pb.text(2, source), data.type_name)
+        elif first[TYPE_TAG] in rules.own_types.values():
+            return UNKNOWN_TYPE % data.type_name
     return Serialized(head, first.get(ID_TAG, b""), b"".join(rest), b"")
 
 
@@ -503,7 +519,8 @@ def chunk_of(events: Iterable[Parts | str], first_row: int, rules: Rules) -> Chu
         ident = (ident or rules.ids([head + rest])[0].encode()) + rules.id_suffix
         data = b"".join((head, b"\x1a", pb.varint(len(ident)), ident, rest, apart))
         rows.append(number)
-        fields.append(b"\x0a" + pb.varint(len(data)) + data)
+        field = b"\x0a" + pb.varint(len(data)) + data
+        fields.append(with_name(field, head.type_name) if type(head) is Named else field)
         if head not in rules.heads:
             rules.note_head(head)
         if rules.hidden and head.startswith(BAR_HEAD) and not isinstance(event, Serialized):

@@ -15,13 +15,14 @@ from . import _protobuf as pb
 from ._doubts import checked_chunks
 from ._epochs import Record, is_restore_between, latest_epoch, latest_record
 from ._errors import HiddenRowsWarning, LoadRange, Refusal, RefusedError, RollbackError, SendResult, UnavailableError
+from ._event import Named
 from ._guard import Guard
 from ._hidden import HiddenBars
 from ._input import Handover, chunks, is_at_hand, is_event, is_iterator, is_table, items_of, piece_of
 from ._log import log
 from ._network import REFUSALS, Cluster, Connection, Patience
 from ._progress import Progress
-from ._rows import PLACEHOLDER, Chunk, Rules, source_of
+from ._rows import PLACEHOLDER, UNKNOWN_TYPE, Chunk, Rules, renumbered, source_of
 
 # Without a receipt. The node must have room for the receipts of these rows, since nobody reads during a write.
 WINDOW_BATCHES, WINDOW_ROWS = 256, 65536
@@ -282,7 +283,9 @@ class Pipeline(abc.ABC):
             if not self.connection:
                 self.connection = self.cluster.events.first(lambda at: Connection(self.cluster, at, self.history))
             while self.waiting and self.has_window() and not self.trouble:
-                batch = self.waiting.popleft()
+                batch = self.with_numbers(self.waiting.popleft(), self.connection)
+                if not batch.rows:
+                    continue
                 self.requests += 1
                 self.sent[self.requests] = batch
                 self.connection.send(2, pb.number(1, self.requests) + pb.message(2, b"".join(batch.events))
@@ -297,6 +300,22 @@ class Pipeline(abc.ABC):
             self.lose_connection(e)
         except OSError as e:
             self.lose_connection(f"{self.connection.address}: {e}" if self.connection else e)
+
+    def with_numbers(self, batch: Batch, connection: Connection) -> Batch:
+        """Numbers the users' types as this connection does, which may be newer than the events. Refuses other names."""
+        if Named not in map(type, batch.events):
+            return batch
+        numbers, out = connection.type_numbers(), Batch([], [], batch.is_repeated)
+        if any(isinstance(event, Named) and event.type_name not in numbers for event in batch.events):
+            if fresh := self.cluster.fresh_types(True):  # the type may have been named after the connect
+                numbers, connection.types = fresh, {number: name for name, number in fresh.items()}
+        for row, event in zip(batch.rows, batch.events):
+            if isinstance(event, Named) and event.type_name not in numbers:
+                self.refuse(row, REASONS[3][0], UNKNOWN_TYPE % event.type_name)
+            else:
+                out.rows.append(row)
+                out.events.append(renumbered(event, numbers[event.type_name]) if isinstance(event, Named) else event)
+        return out
 
     def has_window(self) -> bool:
         return len(self.sent) < WINDOW_BATCHES and sum(len(batch.rows) for batch in self.sent.values()) < WINDOW_ROWS

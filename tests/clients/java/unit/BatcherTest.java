@@ -59,6 +59,17 @@ class BatcherTest {
     }
 
     @Test
+    void aQueuedEventTakesThePresentNumberOfItsType() {
+        add(2);
+        all.get(0).typeNumber = () -> 0;
+        all.get(1).typeNumber = () -> 72;
+        Flight flight = batcher.next(0);
+        assertInstanceOf(DataException.class, all.get(0).failure);
+        assertEquals(all.subList(1, 2), flight.events());
+        assertEquals(List.of((byte) 0x08, (byte) 72), List.of(all.get(1).bytes[0], all.get(1).bytes[1]));
+    }
+
+    @Test
     void noNewerBatchIsSentUntilARetrySucceeds() throws IOException {
         send(2);
         send(1);

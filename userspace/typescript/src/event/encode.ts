@@ -15,8 +15,8 @@ export type TypeNames = ReadonlyMap<number, string>;
 export interface Encoded {
   id: string;
   span: Span;
-  /** The name of the event's type, if its number is not known yet. `setType` must then complete the bytes. */
-  lacksType: string | undefined;
+  /** The name of the event's type, if it is a user's. `setType` gives it the number that a connection has. */
+  ownType: string | undefined;
 }
 
 /** For a sender that has no connection, and so never learns a name. */
@@ -33,19 +33,23 @@ export const MARKET_TYPES: TypeNames = new Map([
 export function encodeEvent(event: EventInput | Uint8Array, typeNames: TypeNames, slabs: SlabWriter): Encoded {
   if (ArrayBuffer.isView(event)) {
     const id = writeSerialized(values.bytes(event, 'a serialized event'), slabs);
-    return { id, span: slabs.end(), lacksType: undefined };
+    return { id, span: slabs.end(), ownType: undefined };
   }
   checkEventFields(event);
   const type = typeNumber(event, typeNames);
-  const lacksType = event.type === 'custom' && type === pb.EventType.OTHER ? event.typeName : undefined;
-  return { id: writeObject(event, type, slabs), span: slabs.end(), lacksType };
+  const ownType = event.type === 'custom' && Number(event.typeName) !== type ? event.typeName : undefined;
+  return { id: writeObject(event, type, slabs), span: slabs.end(), ownType };
 }
 
 /** Returns false if no type has this name. The type is an event's first field, and its number takes one byte. */
 export function setType(event: Span, name: string, typeNames: TypeNames): boolean {
   const type = findType(typeNames, name);
-  if (type !== undefined) eventBytes(event)[1] = type;
+  eventBytes(event)[1] = type ?? pb.EventType.OTHER;
   return type !== undefined;
+}
+
+export function hasOwnType(event: Span): boolean {
+  return eventBytes(event)[1] !== pb.EventType.OTHER;
 }
 
 /** Returns the id. All checks come before the first write. */

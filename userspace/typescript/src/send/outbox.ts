@@ -6,7 +6,7 @@
 // A deadline, a signal or `close` can fail an event in any state. The first result of an event is final.
 import { ok as assert } from 'node:assert';
 import { AbortError, type SluiceError } from '../errors.js';
-import type { Encoded } from '../event/encode.js';
+import { type Encoded, hasOwnType } from '../event/encode.js';
 import { eventBytes, type Span } from '../event/slab.js';
 import { Condition, onAbort } from '../wait.js';
 import { Delivery, Failures } from './delivery.js';
@@ -17,7 +17,7 @@ const SETTLED_KEPT_MIN = 1024;
 
 export interface Entry extends Span {
   readonly id: string;
-  lacksType: Encoded['lacksType'];
+  readonly ownType: Encoded['ownType'];
   readonly delivery: Delivery;
   readonly serial: number;
   readonly queuedMs: number;
@@ -51,11 +51,11 @@ export class Outbox {
     this.#onBusy = onBusy;
   }
 
-  add({ id, span, lacksType }: Encoded, queuedMs: number, signal: AbortSignal | undefined): Delivery {
+  add({ id, span, ownType }: Encoded, queuedMs: number, signal: AbortSignal | undefined): Delivery {
     const { slab, start, size } = span;
     const entry: Entry = {
       id, slab, start, size, queuedMs, delivery: new Delivery(), serial: ++this.#serial, state: 'queued',
-      mayBeStored: false, forgetSignal: undefined, lacksType,
+      mayBeStored: false, forgetSignal: undefined, ownType,
     };
     if (signal) this.#failOnAbort(entry, signal);
     if (this.#entries.length > 2 * this.events + SETTLED_KEPT_MIN) this.#compact();
@@ -113,7 +113,9 @@ export class Outbox {
     error.mayBeStored = entry.mayBeStored || isUnanswered;
     error.eventId = entry.id;
     // The bytes are hidden from logs. Without their type, they could not be sent again.
-    if (!entry.lacksType) Object.defineProperty(error, 'event', { value: Buffer.from(eventBytes(entry)) });
+    if (!entry.ownType || hasOwnType(entry)) {
+      Object.defineProperty(error, 'event', { value: Buffer.from(eventBytes(entry)) });
+    }
     entry.delivery.fail(error, this.unseen);
     this.#lastFailedSerial = Math.max(this.#lastFailedSerial, entry.serial);
     for (const flush of this.#flushes) if (entry.serial <= flush.lastSerial) flush.failures.add(error);

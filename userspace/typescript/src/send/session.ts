@@ -127,9 +127,9 @@ export class Session {
     while (batch.entries.length < eventsMax && batch.bytes < windowRoom) {
       const entry = this.outbox.oldestQueued();
       if (!entry) break;
-      if (entry.lacksType && !setType(entry, entry.lacksType, this.connection.typeNames)) {
+      if (entry.ownType && !setType(entry, entry.ownType, this.connection.typeNames)) {
         if (entry.queuedMs < this.#typesFreshUntilMs) {
-          const problem = `the cluster has no type '${entry.lacksType}'; \`sluice schema set\` registers one`;
+          const problem = `the cluster has no type '${entry.ownType}'; \`sluice schema set\` registers one`;
           this.outbox.fail(entry, new DataError(problem));
           continue;
         }
@@ -137,7 +137,6 @@ export class Session {
         if (this.wantsTypes) this.connection.close('the client asks for new types');
         break;
       }
-      entry.lacksType = undefined;
       if (entry.size > this.#batchBytesMax) {
         const problem = `the event needs ${entry.size} bytes, but a frame holds only ${this.#batchBytesMax}`;
         this.outbox.fail(entry, new DataError(problem));

@@ -116,6 +116,8 @@ final class Batcher {
             if (event.size > eventBytesMax()) {
                 event.fail(new DataException("the event is too large: it has " + event.bytes.length
                     + " bytes, and the node's frames have at most " + node.getFrameBytesMax(), event.mayBeStored));
+            } else if (!event.renewType()) {
+                event.fail(new DataException("the cluster no longer has the event's type", event.mayBeStored));
             } else {
                 event.isInFlight = true;
                 events.add(event);

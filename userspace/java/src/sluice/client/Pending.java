@@ -1,6 +1,7 @@
 package sluice.client;
 
 import com.google.protobuf.CodedOutputStream;
+import java.util.function.IntSupplier;
 import sluice.client.errors.SluiceException;
 import sluice.client.internal.EventProto;
 
@@ -9,6 +10,7 @@ final class Pending extends GuardedFuture<Receipt> {
     final Thread caller = Thread.currentThread();
     final int size; // in a batch, including tag and length
     byte[] bytes; // null once the event is settled
+    IntSupplier typeNumber; // the present one of its type's name, or 0; null if the event has no such name
     long sequence;
     long acceptedAt;
     boolean isInFlight;
@@ -25,6 +27,15 @@ final class Pending extends GuardedFuture<Receipt> {
     /** Returns whether the result is known. The future completes later, in publish(). */
     boolean isSettled() {
         return bytes == null;
+    }
+
+    /** Renews the type's number, which a failover can change. Returns false if the type's name is gone. */
+    boolean renewType() {
+        if (typeNumber == null) {
+            return true;
+        }
+        bytes[1] = (byte) typeNumber.getAsInt(); // the type is the first field, and its number takes one byte
+        return bytes[1] != 0;
     }
 
     void succeed(Receipt result) {

@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.time.temporal.ChronoUnit;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.IntSupplier;
 import sluice.client.errors.AuthException;
 import sluice.client.errors.ClosedException;
 import sluice.client.errors.ConfigException;
@@ -77,18 +78,21 @@ public final class SluiceProducer implements AutoCloseable {
      */
     public CompletableFuture<Receipt> send(Event event) {
         if (event instanceof CustomEvent custom && custom.typeName != null) {
-            return enqueue(custom.message.toBuilder().setTypeValue(typeNumber(custom.typeName)).build().toByteArray());
+            String name = custom.typeName;
+            byte[] bytes = custom.message.toBuilder().setTypeValue(typeNumber(name)).build().toByteArray();
+            return enqueue(bytes, () -> types.find(name));
         }
-        return enqueue(event.toByteArray());
+        return enqueue(event.toByteArray(), null);
     }
 
     /** Like {@link #send(Event)}, for a serialized {@code sluice.v1.Event}. Adds a random id if the event has none. */
     public CompletableFuture<Receipt> send(byte[] event) {
-        return enqueue(EventBytes.withId(event));
+        return enqueue(EventBytes.withId(event), null);
     }
 
-    private Pending enqueue(byte[] bytes) {
+    private Pending enqueue(byte[] bytes, IntSupplier typeNumber) {
         Pending event = new Pending(bytes, callbacks);
+        event.typeNumber = typeNumber;
         try {
             outbox.add(event, maxBlockNs, isCallback());
             return event;

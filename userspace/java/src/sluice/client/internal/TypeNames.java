@@ -28,7 +28,8 @@ public final class TypeNames {
         return number != 0 ? number : ask(name);
     }
 
-    private int find(String name) {
+    /** Returns the number in the latest Welcome, or 0. It never waits. */
+    public int find(String name) {
         for (TypeName type : types) {
             if (type.getName().equalsIgnoreCase(name)) {
                 return type.getType();
