@@ -334,7 +334,7 @@ static int schema_delete(const struct schema_options *o)
         return rc;
     snprintf(what, sizeof what,
              "This deletes the schema %s. Its events stay, but their bodies are no longer checked "
-             "or decoded, and patterns on their fields stop matching.",
+             "or decoded, and readers with a pattern on their fields end with an error.",
              schema_name(s));
     rc = confirm(o->yes, what)
              ?: change(o, &(sluice_v1_RuleRequest){ .kind = KIND(DELETE) }, &outcome);

@@ -526,6 +526,10 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
         e = take_withdrawal(a, error);
     if (e == 0)
         e = give_and_count(a, error);
+    if (e >= 0) /* it may have left out the events of a type without asking the matcher */
+        e = matcher_check(&a->matcher) ?: e;
+    if (e == PATTERN_OUTDATED)
+        e = refuse(error, -EINVAL, PATTERN_OUTDATED_TEXT);
     if (a->dates != NULL)
         ret->date_doubt = a->dates->doubt;
     ret->has_misfits |= a->matcher.has_misfits;

@@ -10,9 +10,11 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/protobuf/event_vectors.h"
 #include "pattern/pattern.h"
 #include "proto/event.pb.h"
 #include "query/engine/symbols.h"
+#include "schema/schemas.h"
 
 void filter_init(struct filter *f, const struct query *q)
 {
@@ -74,6 +76,9 @@ int matcher_init(struct matcher *m, const char *text, char error[MATCHER_ERROR_B
                  fault.column, fault.sentence);
     if (e < 0)
         return e;
+    if (m->pattern != NULL && (pattern_fields(m->pattern) & EVENT_BODY_FIELDS) != 0 &&
+        (m->text = strdup(text)) == NULL)
+        return -ENOMEM;
     m->view = malloc(sizeof *m->view);
     return m->view != NULL ? 0 : -ENOMEM;
 }
@@ -88,11 +93,28 @@ void matcher_fini(struct matcher *m)
 {
     pattern_free(m->pattern);
     free(m->view);
+    free(m->text);
 }
 
 bool matcher_asks_for_risk(const struct matcher *m)
 {
     return m->pattern != NULL && pattern_asks_for(m->pattern, "risk");
+}
+
+int matcher_check(struct matcher *m)
+{
+    const struct schemas *now = m->text != NULL ? schemas_now() : NULL;
+    struct pattern *again = NULL;
+
+    if (now == m->schemas)
+        return 0;
+    const int e = pattern_compile(&again, m->text, strlen(m->text), PATTERN_OF_EVENTS,
+                                  &(struct text_fault){ 0 });
+
+    pattern_free(again);
+    if (e == 0)
+        m->schemas = now;
+    return e == -EINVAL ? PATTERN_OUTDATED : e;
 }
 
 static bool wants_type(const struct matcher *m)
@@ -123,5 +145,5 @@ int matcher_matches(void *matcher, const struct event_out *event)
         return e;
     e = m->pattern != NULL ? pattern_match_event(m->pattern, m->view) : 1;
     m->has_misfits |= m->view->has_misfit;
-    return e;
+    return matcher_check(m) ?: e;
 }

@@ -10,6 +10,7 @@
 
 #include "base/protobuf/event_extra.h"
 #include "query/engine/query.h"
+#include "query/follow/follower.h"
 
 struct filter {
     const struct query *query;
@@ -23,8 +24,10 @@ bool filter_wants(const struct filter *f, const struct block_view *view, uint32_
 #define MATCHER_ERROR_BYTES 512u
 
 struct matcher {
-    struct pattern *pattern; /* may be NULL */
-    struct event_view *view; /* NULL: every event matches */
+    char *text;                    /* of a pattern that reads fields of schemas, or NULL */
+    const struct schemas *schemas; /* the last ones that it has fitted */
+    struct pattern *pattern;       /* may be NULL */
+    struct event_view *view;       /* NULL: every event matches */
     char other_type[QUERY_NAMES_MAX][EXTRA_TYPE_BYTES_MAX + 1];
     unsigned other_types;
     bool has_misfits; /* it has wanted a field that does not fit its schema */
@@ -37,6 +40,9 @@ int matcher_init(struct matcher *m, const char *text, char error[MATCHER_ERROR_B
 void matcher_add_other_type(struct matcher *m, const char *name);
 void matcher_fini(struct matcher *m);
 bool matcher_asks_for_risk(const struct matcher *m);
+/* Returns 0 if the pattern still fits the schemas, PATTERN_OUTDATED or -ENOMEM. It follows a match,
+ * because a schema may go at any moment. */
+int matcher_check(struct matcher *m);
 /* Returns 1, 0 or a negative errno. It is a query.match(), whose argument is the matcher. */
 int matcher_matches(void *matcher, const struct event_out *event);
 

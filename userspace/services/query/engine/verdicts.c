@@ -13,6 +13,7 @@
 #include "proto/event.pb.h"
 #include "query/engine/bands.h"
 #include "query/engine/filter.h"
+#include "schema/schemas.h"
 #include "schema/schema.h"
 
 #define KEYS_MAX   3u
@@ -158,8 +159,8 @@ struct judging {
     uint16_t symbol;
 };
 
-/* Returns the row's flag, or an error. A row that does not fit its schema gets no flag, so the
- * query's matcher sees it, and reports it. */
+/* Returns the row's flag, or an error. A row that does not fit its schema, or whose schema has just
+ * changed, gets no flag, so the query's matcher sees it, and reports it. */
 static int ask(const struct judging *j, uint32_t row)
 {
     const struct scan *s = j->scan;
@@ -170,7 +171,10 @@ static int ask(const struct judging *j, uint32_t row)
     if (e >= 0)
         e = event_view_init(view, s->event.data, (size_t)e, NULL, 0, NULL);
     e = e ?: pattern_match_event(m->pattern, view);
-    return e < 0 ? e : view->has_misfit ? 0 : e == 1 ? ROW_MATCHES : ROW_MATCHES_NOT;
+    const bool is_open =
+        view->has_misfit || schemas_of_type(s->stripe->chunk[j->chunk].type) != s->verdicts->schema;
+
+    return e < 0 ? e : is_open ? 0 : e == 1 ? ROW_MATCHES : ROW_MATCHES_NOT;
 }
 
 static int judge_small(const struct judging *j, uint32_t first, uint32_t end,

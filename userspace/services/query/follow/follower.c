@@ -418,6 +418,11 @@ static enum follow_code run_records(struct follower *f, const struct record_sour
         if (e == FOLLOWER_CATCHES_UP)
             continue;
         e = f->record.type == LOG_EVENTS ? offer_record(f, log, to) : pass_other_record(f);
+        if (e == PATTERN_OUTDATED) {
+            *ret_fault =
+                (struct follow_fault){ FOLLOW_INVALID, -EINVAL, .message = PATTERN_OUTDATED_TEXT };
+            return FOLLOW_INVALID;
+        }
         if (e < 0)
             return fault_unreadable(ret_fault, f->next, e);
         if (e == RECEIVER_PAUSE)

@@ -17,6 +17,8 @@
 #ifndef SLUICE_STORE_FOLLOW_FOLLOWER_H
 #define SLUICE_STORE_FOLLOW_FOLLOWER_H
 
+#include <errno.h>
+
 #include "query/follow/position.h"
 #include "query/index/risk/follow.h"
 
@@ -86,6 +88,12 @@ enum {
     RECEIVER_DONE = 1,  /* take(): the event is taken, and the reader wants no more */
     RECEIVER_PAUSE = 2, /* selects() and take(): the next run begins with this event */
 };
+
+/* The error of matches() if its pattern would no longer be accepted, and its sentence. */
+#define PATTERN_OUTDATED (-EIDRM)
+#define PATTERN_OUTDATED_TEXT                                                                      \
+    "a schema was deleted or changed, and the pattern names a field or a value that it no longer " \
+    "has: see `sluice schema list`"
 
 /* Each function may return a negative errno, which becomes the fault's error. */
 struct receiver {
