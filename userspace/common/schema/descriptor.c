@@ -358,7 +358,8 @@ int descriptor_read(struct schema **ret, const void *set, size_t bytes, const ch
         e = add_fields(&r, r.s->field, t) ?: schema_finish(r.s, error);
     if (r.is_malformed)
         e = REFUSE(&r, "that is neither a .proto file nor a descriptor set, as `protoc "
-                       "--include_imports -o FILE` or `buf build -o FILE` writes it");
+                       "--include_imports -o FILE` or `buf build -o FILE.binpb` writes it: the "
+                       "file must be binary, and not JSON or compressed");
     free(r.type);
     if (e == 0)
         *ret = r.s;

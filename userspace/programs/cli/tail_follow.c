@@ -12,6 +12,7 @@
 
 #include "base/protobuf/wire.h"
 #include "cli/common/reach.h"
+#include "cli/common/type_names.h"
 #include "cli/print/event_line.h"
 #include "net/heartbeat.h"
 #include "query/follow/position.h"
@@ -175,6 +176,8 @@ static int follow_node(struct tailing *t)
     struct admin_client c;
     int rc = cli_ask(&c, t->options, t->request);
 
+    if (t->request->tail.resumes) /* a failover may have given a type's number another name */
+        type_names_from(t->options);
     t->has_heartbeat = false;
     t->stale_heartbeats = 0;
     t->printed = 0;

@@ -23,6 +23,7 @@
 #define FAILURE_PAUSE_NS (10 * NS_PER_S) /* between two messages about failed connections */
 
 struct group_tail {
+    const struct cli_options *options;
     sluice_v1_StatusResponse status; /* of the node that the options name */
     char address[PROFILE_ADDRESS_MAX + 1];
     bool json, has_joined;
@@ -87,6 +88,7 @@ static int on_assign(void *arg, const struct sluice_assignment *a)
         return 1;
     }
     t->has_joined = true;
+    type_names_from(t->options); /* this thread prints, and a failover may have changed the names */
     cli_error(CLI_OK, "this member reads %zu of %u shares", a->n, a->shares);
     for (const struct sluice_share *s = a->granted; s < a->granted + a->n; s++) {
         if (s->rollback && a->warning[0] != '\0')
@@ -234,6 +236,7 @@ int tail_group_run(const struct tail_group_options *g, struct query_options *q, 
 
     if (from != NULL && strcmp(from, "first") != 0)
         return cli_usage("with --group, --from takes only `first`; see `sluice subscription seek`");
+    t.options = &q->common;
     t.json = q->common.json;
     t.events_left = q->request.limit ?: UINT64_MAX;
     sluice_options_init(&o);

@@ -22,6 +22,7 @@
 static const struct cli_options *from;
 static struct settings known;
 static uint64_t asked_ns, schemas_asked_ns; /* 0: never */
+static bool are_schemas_due;
 static _Thread_local bool is_asking_thread;
 
 /* A setting that this version does not know is refused here, and says nothing about types. */
@@ -121,8 +122,9 @@ static void fetch_schemas(void)
     int rc;
 
     if (!is_asking_thread || from == NULL ||
-        (!is_first && clock_monotonic_ns() - schemas_asked_ns < ASK_AGAIN_NS))
+        (!are_schemas_due && clock_monotonic_ns() - schemas_asked_ns < ASK_AGAIN_NS))
         return;
+    are_schemas_due = false;
     cli_kept_error = error;
     rc = ask_for_schemas(from, &code);
     cli_kept_error = kept;
@@ -134,13 +136,25 @@ static void fetch_schemas(void)
         incomplete_note("unreadable");
 }
 
+bool type_names_doubt_schemas(void)
+{
+    static uint64_t doubted_ns;
+    const uint64_t now_ns = clock_monotonic_ns();
+
+    if (!is_asking_thread || from == NULL || (doubted_ns != 0 && now_ns - doubted_ns < NS_PER_S))
+        return false;
+    doubted_ns = now_ns;
+    are_schemas_due = true;
+    return true;
+}
+
 void type_names_from(const struct cli_options *o)
 {
     static struct cli_options copy;
 
     from = o != NULL ? memcpy(&copy, o, sizeof copy) : NULL;
     asked_ns = 0;
-    is_asking_thread = true;
+    is_asking_thread = are_schemas_due = true;
     schemas_fetch_with(fetch_schemas);
     settings_init(&known);
 }

@@ -17,8 +17,12 @@ int type_names_fetch(const struct cli_options *o, struct settings *ret);
 int type_names_schemas(const struct cli_options *o);
 
 /* The daemon that type_name() and schemas_now() ask, the latter at most every few seconds and only
- * in this thread. NULL: none. */
+ * in this thread. NULL: none. What an earlier daemon has said is asked again. */
 void type_names_from(const struct cli_options *o);
+
+/* For an event that may be newer than its schema. Returns whether the next schemas_now() asks the
+ * daemon again, which it does at most once a second. */
+bool type_names_doubt_schemas(void);
 
 /* The name of a type of 64 and above, or NULL. Asks the daemon for a number without a known name,
  * but not again within a few seconds. Without a daemon, only types with a schema have names. */

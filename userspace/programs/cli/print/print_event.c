@@ -15,6 +15,7 @@
 
 #include "base/protobuf/event_known.h"
 #include "base/text.h"
+#include "cli/common/type_names.h"
 #include "cli/print/quick_decode.h"
 #include "import/event_form.h"
 #include "proto/event.pb.h"
@@ -435,8 +436,12 @@ static bool message_print(FILE *out, const sluice_v1_Event *e)
 
     if (s == NULL)
         return false;
+    const bool fits = body_check(&check, s->field, body);
+
+    if ((!fits || check.has_unknown) && type_names_doubt_schemas() && schemas_of_type(e->type) != s)
+        return message_print(out, e);
     putc(' ', out);
-    if (!body_check(&check, s->field, body)) {
+    if (!fits) {
         fprintf(out, "(%s)", body_sentence(sentence, check.fault, check.field));
         return false;
     }
@@ -455,7 +460,7 @@ int event_print_text(FILE *out, const uint8_t *event, size_t bytes)
 
 /* quote may be NULL. */
 static int line_print(FILE *out, const uint8_t *event, size_t bytes, const sluice_v1_Event *quote,
-                      const char *(*type_name)(unsigned type))
+                      const char *(*name_of)(unsigned type))
 {
     char time[TEXT_TIME_BYTES_MAX];
     struct event_extra extra = { 0 };
@@ -466,8 +471,8 @@ static int line_print(FILE *out, const uint8_t *event, size_t bytes, const sluic
         return rc;
     const char *name = form_enum_name(&form_event.field[0], (unsigned)e->type);
 
-    if (!name && type_name)
-        name = type_name((unsigned)e->type);
+    if (!name && name_of)
+        name = name_of((unsigned)e->type);
     (void)event_extra_of(&extra, event, bytes);
     text_time_put(time, e->timestamp_ns);
     text_plain_print(out, e->has_enrichment ? e->enrichment.ingestion_id : "-",
@@ -505,9 +510,9 @@ static int line_print(FILE *out, const uint8_t *event, size_t bytes, const sluic
 }
 
 int event_print_named(FILE *out, const uint8_t *event, size_t bytes,
-                      const char *(*type_name)(unsigned type))
+                      const char *(*name_of)(unsigned type))
 {
-    return line_print(out, event, bytes, NULL, type_name);
+    return line_print(out, event, bytes, NULL, name_of);
 }
 
 int event_print_with_quote(FILE *out, const uint8_t *trade, size_t bytes, const uint8_t *quote,

@@ -20,9 +20,9 @@ int event_print_json(FILE *out, const uint8_t *event, size_t bytes);
 
 /* One line: ingestion id, time, type, source/id, symbol, and the detail's most telling fields. */
 int event_print_text(FILE *out, const uint8_t *event, size_t bytes);
-/* The same. A type that is not built in is printed as type_name(type), if that is not NULL. */
+/* The same. A type that is not built in is printed as name_of(type), if that is not NULL. */
 int event_print_named(FILE *out, const uint8_t *event, size_t bytes,
-                      const char *(*type_name)(unsigned type));
+                      const char *(*name_of)(unsigned type));
 /* The line of a trade, with the sides and the time of its quote. */
 int event_print_with_quote(FILE *out, const uint8_t *trade, size_t bytes, const uint8_t *quote,
                            size_t quote_bytes);

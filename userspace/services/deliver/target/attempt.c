@@ -4,13 +4,17 @@
 #include "deliver/target/attempt.h"
 
 #include <errno.h>
+#include <pthread.h>
+#include <search.h>
 #include <sodium.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/hex.h"
 #include "base/format_rest.h"
 #include "deliver/message/attributes.h"
+#include "event/event_message.h"
 #include "net/transfer.h"
 #include "proto/event.pb.h"
 
@@ -164,9 +168,34 @@ bool attempt_look(struct target *t, struct delivery *d, size_t i)
     return true;
 }
 
-static bool undo(struct delivery_event *e, struct buffer *out, size_t begin)
+static int compare_texts(const void *a, const void *b) { return strcmp(a, b); }
+
+/* A refusal is a constant text, so each sentence is kept once, until the process ends. There are
+ * only a few for each field of a schema. */
+const char *attempt_why_unreadable(struct target *t)
 {
-    e->refused = unreadable;
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+    static void *sentences;
+    const struct schema *s = event_schema(&t->view);
+    char sentence[BODY_SENTENCE_BYTES], *copy;
+
+    if (s == NULL || event_message(&t->view, s).field != NULL ||
+        asprintf(&copy, "the event does not fit its schema: %s",
+                 body_sentence(sentence, t->view.whole.fault, t->view.whole.field)) < 0)
+        return unreadable;
+    pthread_mutex_lock(&lock);
+    char *const *node = tsearch(copy, &sentences, compare_texts);
+    const char *kept = node != NULL ? *node : unreadable;
+
+    pthread_mutex_unlock(&lock);
+    if (kept != copy)
+        free(copy);
+    return kept;
+}
+
+static bool undo(struct target *t, struct delivery_event *e, struct buffer *out, size_t begin)
+{
+    e->refused = attempt_why_unreadable(t);
     out->bytes = begin;
     return false;
 }
@@ -176,7 +205,7 @@ bool attempt_render(struct target *t, struct delivery_event *e, const struct tem
 {
     const size_t begin = out->bytes;
 
-    return template_render(template, &t->values, out) == 0 || undo(e, out, begin);
+    return template_render(template, &t->values, out) == 0 || undo(t, e, out, begin);
 }
 
 bool attempt_put(struct target *t, struct delivery_event *e, struct buffer *out)
@@ -198,7 +227,7 @@ bool attempt_put(struct target *t, struct delivery_event *e, struct buffer *out)
         buffer_print(out, ",\"attempts\":%u,\"event\":", t->values.attempts);
     }
     if (template_put_whole(out, &t->values) < 0)
-        return undo(e, out, begin);
+        return undo(t, e, out, begin);
     buffer_put(out, "}", error != NULL);
     return true;
 }

@@ -70,6 +70,9 @@ const char *attempt_ca(const struct target *t, char ret[SECRET_PATH_BYTES]);
 struct transfer;
 int attempt_open_transfer(struct target *t, struct transfer *x, struct target_outcome *ret);
 
+/* The refusal of the event that attempt_look() has come to, after a template has failed. */
+const char *attempt_why_unreadable(struct target *t);
+
 /* Those of the following that return false have marked the event as refused, and added nothing. */
 
 /* Sets view, values and key for an event of the delivery. */

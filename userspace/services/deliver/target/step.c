@@ -176,7 +176,7 @@ static const char *event_put(struct target *t, struct delivery_event *e, unsigne
         return result_event_put(t, e, type);
     head_put(t, e, type);
     if (!custom_put(t, e))
-        return "the event cannot be read";
+        return attempt_why_unreadable(t);
     field_copy(t, TAG(traceparent));
     attributes_put(t, end_max);
     return t->out.bytes > end_max ? "the new event would have more than 16 KiB" : NULL;

@@ -1,0 +1,165 @@
+"""test_schema_running.py - programs that keep running while a type gets another schema, name or number."""
+import asyncio
+import contextlib
+import gzip
+import json
+import os
+import pickle
+import subprocess
+import time
+import urllib.parse
+import urllib.request
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import sluice
+from rule_rig import lines
+from schema_rig import Proto, event
+from sluice_node import BIN, WAIT_S, WORK, Node, field, free_port, number_field, stored, wait_until
+
+HTTP_PORT = free_port()
+node = Node("running", http__listen="127.0.0.1:%d" % HTTP_PORT)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def running() -> Iterator[None]:
+    with node:
+        yield
+
+
+def register(name: str, fields: str = "int32 qty = 1;") -> int:
+    return Proto('syntax = "proto3"; message M { %s }' % fields).register(node, name, "M")
+
+
+def connect(to: Node) -> sluice.Client:
+    return sluice.Client("127.0.0.1:%d" % to.port)
+
+
+def types_of(source: str, at: Node = node) -> dict[str, str]:
+    with connect(at) as client:
+        return {str(e.id): e.type for e in client.subscribe(where={"source": [source]}, start="first", end="now")}
+
+
+@contextlib.contextmanager
+def tail(*args: str) -> Iterator[tuple["subprocess.Popen[bytes]", Path]]:
+    path = Path(WORK, "tail%d" % time.time_ns())
+    with path.open("wb") as out, subprocess.Popen(
+            [os.path.join(BIN, "sluice"), "tail", "--socket", node.socket, "--from", "first", *args],
+            stdout=out, stderr=out) as process:
+        try:
+            yield process, path
+        finally:
+            process.kill()
+
+
+def shows(path: Path, text: str) -> None:
+    wait_until(lambda: text in path.read_text(), "the tail prints " + text)
+
+
+def test_clients_take_the_names_of_each_new_connection() -> None:
+    def rows(of: str) -> list[dict[str, Any]]:
+        return [{"type": name, "source": "names", "id": of + name, "time": time.time_ns(), "body": b"x"}
+                for name in ("gone", "moved")]
+
+    async def check(plain: sluice.Client, in_loop: sluice.Client, producer: sluice.Producer) -> None:
+        async def send_all(prefix: str) -> list[sluice.SendResult]:
+            for row in rows(prefix + "p"):
+                producer.put(row)
+            return [producer.flush(), plain.send(rows(prefix + "c"), check=False),
+                    await in_loop.send_async(rows(prefix + "a"), check=False)]
+
+        assert [result.accepted for result in await send_all("1")] == [2, 2, 2]
+        for name, number in ("gone", ""), ("moved", ""), ("limit", "100"), ("other_one", "101"), ("moved", "102"):
+            node.set("type." + name, number)
+        node.stop()
+        node.start()
+        for result in await send_all("2"):
+            assert (result.accepted, [each.row % 2 for each in result.refusals]) == (1, [0])
+            assert "'gone' is not known" in result.refusals[0].message
+
+    node.set("type.gone", "100")
+    node.set("type.moved", "101")
+    with connect(node) as plain, connect(node) as in_loop, plain.producer(check=False) as producer:
+        asyncio.run(check(plain, in_loop, producer))
+    later = {ident: name for ident, name in types_of("names").items() if ident.startswith("2")}
+    assert later == {"2pmoved": "moved", "2cmoved": "moved", "2amoved": "moved"}
+
+
+def test_raw_events_are_copied_by_their_types_names() -> None:
+    for name, number in ("both", 110), ("only_here", 111):
+        node.set("type." + name, str(number))
+        stored(node.port, [event(number, b"x", name, "copies") + field(100, b"own")])
+    with Node("second") as second, connect(node) as a, connect(second) as b:
+        for name, number in ("first", 110), ("second", 111), ("both", 112):
+            second.set("type." + name, str(number))
+        raws = [e.raw for e in a.subscribe(where={"source": ["copies"]}, start="first", end="now")]
+        for data in raws, pickle.loads(pickle.dumps(raws)):
+            assert [(each.row, "'only_here' is not known" in each.message)
+                    for each in b.send(data, check=False).refusals] == [(1, True)]
+        assert types_of("copies", second) == {"both": "both"}
+        assert field(100, b"own") in (next(iter(b.subscribe(start="first", end="now"))).raw or b"")
+
+
+def test_a_copy_without_its_body_gets_advice_that_works() -> None:
+    stored(node.port, [event(register("copied"), number_field(1, 5), "a", "advice")])
+    row = {"type": "copied", "source": "advice", "time": time.time_ns(), "ingestion_id": "1-1-0", "copied": {"qty": 5}}
+    with connect(node) as client:
+        assert "`sluice query --json`" in client.send(row, check=False).refusals[0].message
+    export = Path(WORK, "export.json")
+    export.write_bytes(node.cli("query", "--source", "advice", "--json").stdout)
+    done = node.cli("send", str(export), "--address", "127.0.0.1:%d" % node.port)
+    assert b"duplicates  1" in done.stdout
+
+
+def test_readers_end_when_the_schema_of_their_pattern_is_deleted() -> None:
+    number, where = register("m"), {"m": {"qty": [5]}}
+    stored(node.port, [event(number, number_field(1, 5), "before", "deleted")])
+    query = urllib.parse.urlencode({"where": json.dumps(where), "from": "first", "format": "ndjson"})
+    with (connect(node) as client,
+          urllib.request.urlopen("http://127.0.0.1:%d/subscribe?%s" % (HTTP_PORT, query), timeout=WAIT_S) as http,
+          tail("--where", json.dumps(where)) as (process, printed)):
+        readers = [iter(client.subscribe(name, where, start="first", group=name == "many")) for name in ("one", "many")]
+        assert [next(reader).id for reader in readers] == ["before"] * 2 and b"before" in http.readline()
+        shows(printed, '"qty":5')
+        node.cli("schema", "delete", "m", "--yes")
+        stored(node.port, [event(number, number_field(1, 5), "after", "deleted")])
+        for reader in readers:
+            with pytest.raises(sluice.RequestError, match="a schema was deleted"):
+                next(reader)
+        assert b"a schema was deleted" in http.read()
+        assert process.wait(WAIT_S) != 0 and "a schema was deleted" in printed.read_text()
+    register("m")
+    with connect(node) as client:
+        assert "after" in [e.id for e in client.subscribe("one", where, end="now")]
+
+
+def test_a_tail_follows_a_change_of_the_schema() -> None:
+    number = register("ord")
+    stored(node.port, [event(number, number_field(1, 5), "narrow", "widened")])
+    with tail("--source", "widened") as (_, printed):
+        shows(printed, '{"qty":5}')
+        register("ord", "int64 qty = 1; string desk = 2;")
+        stored(node.port, [event(number, number_field(1, 2 ** 40) + field(2, b"d"), "wide", "widened")])
+        shows(printed, '{"qty":%d,"desk":"d"}' % 2 ** 40)
+
+
+def test_a_dead_letter_names_the_field_that_does_not_fit() -> None:
+    node.set("type.late", "120")
+    stored(node.port, [event(120, field(1, b"\xff"), "text", "late"), event(120, number_field(2, 2**40), "n", "late")])
+    register("late", "string account = 1; int32 qty = 2;")
+    target = json.dumps({"webhook": "http://127.0.0.1:%d/" % free_port(), "body": "[{{late.account}}, {{late.qty}}]"})
+    node.cli("rule", "set", "late", "--pattern", '{"source": ["late"]}', "--target", target, "--from", "first")
+    wait_until(lambda: len(lines(node, "deadletter", "list")) == 2, "both events are dead letters")
+    assert sorted(letter["error"].partition(": ")[2] for letter in lines(node, "deadletter", "list")) == [
+        "late.account is not UTF-8", "late.qty is outside the range of int32"]
+
+
+def test_a_descriptor_set_must_be_binary_and_not_compressed() -> None:
+    packed = gzip.compress(Path(Proto().descriptors).read_bytes())
+    for name, data in ("set.json", b'{"file": []}'), ("set.binpb.gz", packed):
+        Path(WORK, name).write_bytes(data)
+        done = node.cli("schema", "set", "t", os.path.join(WORK, name), code=None)
+        assert done.returncode != 0 and b"must be binary, and not JSON or compressed" in done.stderr
