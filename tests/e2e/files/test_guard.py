@@ -108,7 +108,7 @@ def test_stored_events_reveal_an_unrecorded_reading(node: Node, wrong: list[str]
     if by == "pipe":
         send_unrecorded(source, path, *wrong)
     else:
-        source.send(path, *wrong, binaries=releases.earlier("0.8"))
+        source.send(path, *wrong, binaries=releases.earlier("0.8", "sluice"))
     before = stored(source)
     assert "another reading" in send_unrecorded(source, path, *RIGHT, code=4)
     said = send(source, path, *RIGHT, code=4)["said"]
@@ -164,7 +164,7 @@ def test_stored_events_reveal_a_wrong_order_of_the_date(node: Node, by: str, dat
     if by == "pipe":
         send_unrecorded(source, path, *words, wrong, code=code)
     else:
-        source.send(path, *words, wrong, code=code, binaries=releases.earlier("0.8"))
+        source.send(path, *words, wrong, code=code, binaries=releases.earlier("0.8", "sluice"))
     before = stored(source)
     said = send(source, path, *words, "dmy", code=4)["said"]
     assert "with other times" in said and stored(source) == before
