@@ -306,7 +306,8 @@ SECTIONS = [
         figure is the executions' time over the trades', so below 1 the executions are faster.""", [
         Part("schemas", "schemas", [
             Row("schemas_ingest_ratio", "CPU time to store them", RATIO),
-            Row("schemas_filter_ratio", "a filter on one number, with four columns as Arrow", RATIO),
+            Row("schemas_count_ratio", "a count with a filter on one number", RATIO),
+            Row("schemas_filter_ratio", "the same filter, with four columns as Arrow", RATIO),
             *(Row("schemas_%s_ratio" % name.lower(), "time, symbol and two numbers as " + name, RATIO)
               for name in ("Arrow", "Parquet", "CSV", "JSON")),
             Row("schemas_four_ratio", "two texts and two numbers as Arrow", RATIO),

@@ -227,6 +227,7 @@ def test_described():
     examples = {"symbols": "SYM1,SYM2", "quote-age-max": "5s",
                 "calendar": "us_equities", "conditions": "cta", "listing-venue": "XNYS", "vwap": "true",
                 "with-stored": "false",
+                "group-by": "source",
                 "fill": "false", "producer": "feed-1", "skip": 1, "reason": "bad_request", "address": "127.0.0.1",
                 "identity": "feed-1", "id": "t-1", "transport": "http",
                 "from": "2020-01-01T00:00Z", "to": "now", "time-zone": "UTC", "where": '{"symbol": ["SYM1"]}',
