@@ -526,8 +526,11 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
         e = take_withdrawal(a, error);
     if (e == 0)
         e = give_and_count(a, error);
-    if (e >= 0) /* it may have left out the events of a type without asking the matcher */
-        e = matcher_check(&a->matcher) ?: e;
+    /* It may have left out the events of a type without asking the matcher. */
+    const int outdated = e >= 0 ? matcher_check(&a->matcher) : 0;
+
+    if (outdated != 0)
+        e = outdated;
     if (e == PATTERN_OUTDATED)
         e = refuse(error, -EINVAL, PATTERN_OUTDATED_TEXT);
     if (a->dates != NULL)
