@@ -30,7 +30,7 @@ static const char *const texts[] = {
     "{\"t\": {\"d\": [{\"numeric\": [\">\", 0.1]}], \"f\": [{\"exists\": false}]}}",
     "{\"t\": {\"$or\": [{\"i\": [-1]}, {\"u\": [{\"anything-but\": 0}]}, {\"a\": [true]}]}}",
     "{\"t.s\": [{\"prefix\": \"a\"}], \"t.when\": [{\"prefix\": \"19\"}]}",
-    "{\"t.e\": [\"LOW\", \"7\"]}",
+    "{\"t.e\": [\"LOW\", {\"prefix\": \"7\"}]}",
     "{\"t.packed\": [{\"exists\": false}], \"t.b\": [\"AA==\"]}",
     "{\"t.in\": {\"n\": [1], \"more.texts\": [\"\"]}}",
     "{\"t.in\": {\"n\": [{\"exists\": false}], \"more\": {\"texts\": [{\"exists\": false}]}}}",
@@ -78,12 +78,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const ssize_t bytes = event_json_put(json, sizeof json, &view);
 
     assert(bytes > 0 && (fits == fields_fit || view.whole.fault == BODY_TOO_LARGE));
+    /* An infinity is a number to a pattern, but a text in JSON. */
+    const bool may_differ = view.whole.fault == BODY_TOO_LARGE ||
+                            memmem(json, (size_t)bytes, "Infinity\"", strlen("Infinity\"")) != NULL;
+
     for (size_t i = 0; i < PATTERNS; i++) {
         const int of_body = pattern_match_event(pattern[i], &view);
         const int of_json = pattern_match_json(pattern[i], json, (size_t)bytes, &fault);
 
         assert(of_body >= 0 && of_json >= 0);
-        assert(of_body == of_json || view.whole.fault != BODY_FITS);
+        assert(of_body == of_json || may_differ);
     }
     free(exact);
     buffer_fini(&custom);
