@@ -28,7 +28,7 @@
 #define BODY_MADE_BYTES     (BODY_BYTES_LIMIT / 3 * 4 + 8)
 #define BODY_SENTENCE_BYTES 200u
 
-/* What a message has of one field. A number is as on the wire. A text or a message is `number`
+/* The value of one field of a message. A number is as on the wire. A text or a message is `number`
  * bytes at `data`. So is a list or a map, from its first tag to the end of its last value. */
 struct body_cell {
     uint64_t number;

@@ -19,7 +19,7 @@
 int schema_evolve(struct schema **ret, uint32_t type, const struct schema *stored,
                   const struct schema *draft, FILE *changes, char error[SCHEMA_ERROR_BYTES]);
 
-/* What remains of a deleted schema, or NULL without memory. */
+/* Returns the revision without fields that marks a schema as deleted, or NULL without memory. */
 struct schema *schema_deleted(const struct schema *stored);
 
 #define SCHEMA_TYPE_BYTES 40u

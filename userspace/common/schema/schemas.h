@@ -29,7 +29,7 @@ static inline const struct schema *schemas_of_type(uint64_t type)
 /* The schema of the type with this name, or NULL. */
 const struct schema *schemas_named(const struct schemas *all, const char *name, size_t bytes);
 
-/* What a path may do. */
+/* These flags let a path go into maps, go into lists, or spell its names loosely. */
 enum { SCHEMAS_INTO_MAPS = 1, SCHEMAS_INTO_LISTS = 2, SCHEMAS_LOOSELY = 4 };
 
 /* Finds the field at a path like execution.leg.price. Returns 0, -ENOENT if no type with a schema

@@ -16,7 +16,7 @@
 #include "base/hash.h"
 #include "table/data_file.h"
 
-/* What a file's bytes depend on, beside its rows. */
+/* A file's bytes depend on these settings, and on its rows. */
 struct file_style {
     struct table_shape shape;
     type_name_fn names;

@@ -17,7 +17,7 @@ int type_names_fetch(const struct cli_options *o, struct settings *ret);
 int type_names_schemas(const struct cli_options *o);
 
 /* The daemon that type_name() and schemas_now() ask, the latter at most every few seconds and only
- * in this thread. NULL: none. What an earlier daemon has said is asked again. */
+ * in this thread. NULL: none. The call makes both functions ask again. */
 void type_names_from(const struct cli_options *o);
 
 /* For an event that may be newer than its schema. Returns whether the next schemas_now() asks the
