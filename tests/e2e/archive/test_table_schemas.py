@@ -10,7 +10,7 @@ import table_rig
 from job_rig import hold, holdable, reached, release
 from schema_rig import Proto, event
 from sluice_cluster import Cluster
-from sluice_node import WORK, Node, ev, expect, expect_equal, stored, wait_until
+from sluice_node import WORK, Node, ev, expect, expect_equal, stored
 
 CALM: dict[str, Any] = {**table_rig.EAGER, "table__compact_after_s": 3600}
 FIRST = "string account = 1; int32 qty = 2; Side side = 3;"
@@ -152,13 +152,7 @@ def test_failover() -> None:
         node.kill()
     lost.register(cluster.leader())
     expect_equal(Look(cluster.leader()).values, {"early": ("", 0, "NONE", "D")}, "the values in the first region")
-    for node in one:
-        node.kill()
-        node.process = None
-    for node in two:
-        node.launch()
-    wait_until(lambda: all(node.answers() for node in two), "the second region answers")
-    two[0].insist("cluster", "failover", "--to", "2", "--yes")
+    table_rig.fail_over(one, two)
     send(cluster.leader(), new.register(cluster.leader()), "late", new, lot=3)
     expect_equal(Look(cluster.leader()).values, {"early": ("", 0, "NONE", None), "late": ("", 0, "NONE", 3)},
                  "the values")

@@ -140,13 +140,7 @@ def test_failover() -> None:
         node.kill()
     send(cluster.leader(), *lost)
     expect_trades(cluster.leader(), trades + lost)
-    for node in one:
-        node.kill()
-        node.process = None
-    for node in two:
-        node.launch()
-    wait_until(lambda: all(node.answers() for node in two), "the second region answers")
-    two[0].insist("cluster", "failover", "--to", "2", "--yes")
+    table_rig.fail_over(one, two)
     send(cluster.leader(), new)
     expect_trades(cluster.leader(), [*trades, new])
     cluster.stop()

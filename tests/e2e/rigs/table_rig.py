@@ -9,7 +9,7 @@ from typing import Any
 
 import parquet_reader
 from job_rig import reached
-from sluice_node import expect, expect_equal, wait_until
+from sluice_node import Node, expect, expect_equal, wait_until
 
 DAY_NS = 86400 * 10 ** 9
 EAGER = {"table__delay_s_max": 1, "table__compact_after_s": 1, "dedupe__memory_bytes_max": "16MiB"}
@@ -116,3 +116,14 @@ def expect_table(node, events, get=from_directory):
     expect_equal(sorted(got), sorted(wanted), "the table's rows")
     expect_equal(node.json("table", "verify")["rows"], events, "verified rows")
     return found
+
+
+def fail_over(one: list[Node], two: list[Node]) -> None:
+    """Loses the first region, and forces a failover to the second one, whose nodes were killed earlier."""
+    for node in one:
+        node.kill()
+        node.process = None
+    for node in two:
+        node.launch()
+    wait_until(lambda: all(node.answers() for node in two), "the second region answers")
+    two[0].insist("cluster", "failover", "--to", "2", "--yes")
