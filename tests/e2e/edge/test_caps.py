@@ -18,7 +18,7 @@ def test_gaps_of_removed_events() -> None:
         expect_equal(near(node), ["producer_runs"], "the caps that are near")
         metrics = requests.get(f"http://{address}/metrics", timeout=WAIT_S).text
         expect('sluice_cap_used{cap="producer_runs"} 1024\n' in metrics, metrics)
-        expect_equal(metrics.count("sluice_cap_limit{"), 19, "caps with a known use")
+        expect_equal(metrics.count("sluice_cap_limit{"), 20, "caps with a known use")
         prune_all(node)
         wait_until(lambda: node.status().gaps.gaps == 0, "the gaps are dropped")
         expect_equal(near(node), ["producer_runs"], "the caps that are near, while the producers count as active")
