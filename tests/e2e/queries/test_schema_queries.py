@@ -273,6 +273,7 @@ def test_patterns_reach_into_messages_lists_and_maps(desk: Desk) -> None:
         expect_equal(ids(desk.node, pattern), ["e%d" % n for n in good if holds(n)], json.dumps(pattern))
     expect_equal(ids(desk.node, {"$or": [{"execution.qty": [101]}, {"price": [{"exists": True}]}]}), ["e1", "t1"],
                  "two types")
+    expect_equal(ids(desk.node, {"detail": {"qty": [1], "executions": {"n": [1]}}}), [], "a producer's own names")
 
 
 @pytest.mark.parametrize("words, said", [
@@ -286,6 +287,11 @@ def test_patterns_reach_into_messages_lists_and_maps(desk: Desk) -> None:
     (["--where", '{"execution.price": ["nan"]}'], "write numbers without quotes"),
     (["--where", '{"execution.leg": ["a"]}'], "as in execution.leg.venue"),
     (["--where", '{"execution.qty.a": [1]}'], "is a value, and has no fields"),
+    (["--where", '{"detail": {"execution": {"acount": ["A"]}}}'], 'the nearest one is "account"'),
+    (["--where", '{"detail.executon.qty": [1]}'], 'the nearest one is "execution"'),
+    (["--where", '{"detail.execution.qty": ["1"]}'], "write numbers without quotes"),
+    (["--where", '{"detail.execution.side": ["7"]}'], "add this value to the schema"),
+    (["--where", '{"detail.execution": [{"exists": true}]}'], "as in detail.execution.account"),
     (["--json", "--columns", "qty"], "did you mean 'execution.qty'"),
     (["--json", "--columns", "execution.tags.desk"], "execution.tags is a map"),
     (["--json", "--columns", "execution.order_id,execution.orderId"], "named twice"),
@@ -322,16 +328,17 @@ def test_the_latest_event_of_each_symbol(desk: Desk) -> None:
     expect_equal(rows, [{"symbol": "QUIET", "execution.qty": 105}, {"symbol": "S3", "execution.qty": 9063}], "HTTP")
 
 
-def test_a_rule_and_a_replay_outlive_a_renaming() -> None:
+@pytest.mark.parametrize("form", ["", "detail."])
+def test_a_rule_and_a_replay_outlive_a_renaming(form: str) -> None:
     """The template escapes the event's text, and a field that does not fit makes a dead letter, not a null."""
     firm = Proto()
     renamed = Proto(FIRM.replace("int64 qty", "int64 quantity").replace("uint32 trader", "int64 trader"))
     body = ('{"a": "<{{execution.account}}>", "q": {{execution.qty}}, "leg": {{execution.leg}}, '
-            '"desk": {{execution.tags.a.b}}, "t": {{execution.trader}}}')
-    pattern = '{"execution": {"qty": [{"numeric": [">", 100]}]}}'
+            '"desk": {{execution.tags.a.b}}, "t": {{execution.trader}}}').replace("{{", "{{" + form)
+    pattern = '{"%sexecution": {"qty": [{"numeric": [">", 100]}]}}' % form
     message = firm["firm.Execution"](account='"\n', qty=200, leg={"venue": "X"}, tags={"a.b": "c"})
     wide = renamed["firm.Execution"](quantity=300, trader=2**40)
-    with Webhook() as hook, Node("rule") as node:
+    with Webhook() as hook, Node("rule%d" % len(form)) as node:
         node.set("type.execution", str(NUMBER))
         stored(node.port, [event(NUMBER, field(1, b"\xff") + number_field(4, 101), "bad"), event(NUMBER, message, "a"),
                            event(NUMBER, execution(firm, 0), "small")])
@@ -366,7 +373,7 @@ def test_nan_and_the_infinities_can_be_chosen() -> None:
         for conditions, places in [(["NaN"], {0}), (["Infinity", 1], {1, 3}), (["-Infinity"], {2}),
                                    ([{"numeric": [">", 2]}], {1, 4}), ([{"numeric": ["<", 2]}], {2, 3}),
                                    ([{"anything-but": ["NaN", "Infinity"]}], {2, 3, 4})]:
-            for name in "m.x", "m.y":
+            for name in "m.x", "m.y", "detail.m.x":
                 expect_equal(ids(node, {name: conditions}), ["e%d" % n for n in range(15000) if n % 5 in places], name)
         stored(node.port, [event(firm.register(node, "m", "M"), b"", "zeros")])
         Proto('syntax = "proto3"; message M { double x = 1; }').register(node, "m", "M")

@@ -114,26 +114,29 @@ def test_a_copy_without_its_body_gets_advice_that_works() -> None:
     assert b"duplicates  1" in done.stdout
 
 
-def test_readers_end_when_the_schema_of_their_pattern_is_deleted() -> None:
-    number, where = register("m"), {"m": {"qty": [5]}}
-    stored(node.port, [event(number, number_field(1, 5), "before", "deleted")])
+@pytest.mark.parametrize("name, path", [("m", "m"), ("wrapped", "detail.wrapped")])
+def test_readers_end_when_the_schema_of_their_pattern_is_deleted(name: str, path: str) -> None:
+    number, where = register(name), {path: {"qty": [5]}}
+    stored(node.port, [event(number, number_field(1, 5), "before", name)])
     query = urllib.parse.urlencode({"where": json.dumps(where), "from": "first", "format": "ndjson"})
     with (connect(node) as client,
           urllib.request.urlopen("http://127.0.0.1:%d/subscribe?%s" % (HTTP_PORT, query), timeout=WAIT_S) as http,
           tail("--where", json.dumps(where)) as (process, printed)):
-        readers = [iter(client.subscribe(name, where, start="first", group=name == "many")) for name in ("one", "many")]
+        readers = [iter(client.subscribe(name + n, where, start="first", group=n == "many")) for n in ("one", "many")]
         assert [next(reader).id for reader in readers] == ["before"] * 2 and b"before" in http.readline()
         shows(printed, '"qty":5')
-        node.cli("schema", "delete", "m", "--yes")
-        stored(node.port, [event(number, number_field(1, 5), "after", "deleted")])
+        node.cli("schema", "delete", name, "--yes")
+        stored(node.port, [event(number, number_field(1, 5), "after", name)])
         for reader in readers:
             with pytest.raises(sluice.RequestError, match="a schema was deleted"):
                 next(reader)
         assert b"a schema was deleted" in http.read()
         assert process.wait(WAIT_S) != 0 and "a schema was deleted" in printed.read_text()
-    register("m")
+        with pytest.raises(sluice.RequestError):
+            list(client.subscribe(name + "one", where, end="now"))
+    register(name)
     with connect(node) as client:
-        assert "after" in [e.id for e in client.subscribe("one", where, end="now")]
+        assert "after" in [e.id for e in client.subscribe(name + "one", where, end="now")]
 
 
 def test_a_tail_follows_a_change_of_the_schema() -> None:

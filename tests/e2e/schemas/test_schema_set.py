@@ -255,11 +255,56 @@ def test_a_rule_follows_changes_and_keeps_its_meaning() -> None:
     node.start()
     send(second, b=7)
     assert [e["order"] for e in in_file(node, "large")] == [{"a": 6}, {"b": 1 << 40}, {"b": 7}]
-    for fields, name in ("int64 b = 1; L leg = 2; string a = 3;", "a"), ("int64 b = 1; repeated L leg = 2;", "leg"):
-        assert "the rule large names %s," % name in refusal("set", "order", version(fields).descriptors, "M", code=4)
+    again = version("int64 b = 1; L leg = 2; int64 a = 3;").descriptors
+    assert "order.a: this name would mean another field" in refusal("set", "order", again, "M", code=4)
 
 
-def test_commands_know_the_fields_and_a_rule_keeps_its_schema() -> None:
+def template(text: str) -> dict[str, Any]:
+    return {"target": {"webhook": "http://127.0.0.1:9/", "body": '{"n": "%s"}' % text}}
+
+
+def set_rule(rule: dict[str, Any]) -> None:
+    text = json.dumps({"pattern": {"symbol": ["NONE"]}, "target": {"file": "out"}, **rule})
+    node.cli("rule", "set", "r", "--file", "-", text=text.encode())
+
+
+@pytest.mark.parametrize("rule, fields, is_refused", [
+    ({"pattern": {"$or": [{"price": [1]}, {"t.b": [1]}]}}, None, True),
+    ({"pattern": {"detail": {"t": {"b": [1]}}}}, None, True),
+    (template("{{ t.b }}"), None, True),
+    (template("{{detail.t.b}}"), None, True),
+    ({"on_failure": {"webhook": "http://127.0.0.1:9/", "batch": 1, "headers": {"X-N": "{{t.b}}"}}}, None, True),
+    ({"pattern": {"type": ["t"], "source": ["t.eu"], "attributes": {"t": ["x"]}, "extra.t.b": [1]}}, None, False),
+    ({"description": "no longer has {{t.b}}", **template("{{extra.t.b}}")}, None, False),
+    ({"pattern": {"detail.t.a": [1]}}, "int32 b = 1; L leg = 2; int32 a = 3;", True),
+    (template("{{detail.t.a}}"), "int32 b = 1; L leg = 2; int32 a = 3;", True),
+    ({"pattern": {"t.leg.a": [1]}}, "int32 b = 1; L leg = 2; int32 a = 3;", False),
+    (template("{{t.leg.a}}"), "int32 b = 1; repeated L leg = 2;", True),
+    ({"pattern": {"t.leg.a": [1]}}, "int32 b = 1; repeated L leg = 2;", False),
+])
+def test_only_a_change_that_breaks_a_rule_is_refused(rule: dict[str, Any], fields: str | None,
+                                                     is_refused: bool) -> None:
+    """The field b was called a. Without fields, the change deletes the schema."""
+    leg = "message L { int32 a = 1; }"
+    begin(leg + "int32 a = 1; L leg = 2;")
+    node.cli("schema", "set", "t", message(leg + "int32 b = 1; L leg = 2;"), "M")
+    set_rule(rule)
+    words = ("set", "t", message(leg + fields), "M") if fields else ("delete", "t", "--yes")
+    done = node.cli("schema", *words, code=None)
+    node.cli("rule", "delete", "r", "--yes")
+    assert (done.returncode, b"the rule r would break" in done.stderr) == (4 * is_refused, is_refused)
+
+
+def test_a_first_schema_must_suit_the_rules_for_a_producers_object() -> None:
+    for rule in {"pattern": {"detail.basket.total": [1]}}, template("{{detail.basket.total}}"):
+        set_rule(rule)
+        assert "basket has no such field" in refusal("set", "basket", message("int32 a = 1;"), code=4)
+    node.cli("schema", "set", "basket", message("int32 total = 1;"))
+    assert "the rule r would break" in refusal("delete", "basket", "--yes", code=4)
+    node.cli("rule", "delete", "r", "--yes")
+
+
+def test_commands_know_the_fields_until_the_schema_is_deleted() -> None:
     firm = Proto()
     number = firm.register(node)
     stored(node.port, [event(number, execution(firm, n), "e%d" % n) for n in range(3)])
@@ -273,12 +318,10 @@ def test_commands_know_the_fields_and_a_rule_keeps_its_schema() -> None:
     node.cli("deadletter", "list", "--where", pattern)
 
     assert "--yes" in refusal("delete", "execution", code=2)
-    for rule, is_kept in (({"pattern": json.loads(pattern)}, True), ({"pattern": {"execution.side": ["BUY"]}}, True),
-                          ({"target": {"webhook": "http://127.0.0.1:9/", "body": '{"n": {{execution.qty}}}'}}, True),
-                          ({"pattern": {"type": ["execution"], "source": ["execution.eu"]}}, False)):
-        text = json.dumps({"pattern": {"symbol": ["NONE"]}, "target": {"file": "out"}, **rule})
-        node.cli("rule", "set", "r", "--file", "-", text=text.encode())
-        assert ("the rule r names execution" in refusal("delete", "execution", "--yes", code=4 * is_kept)) == is_kept
+    node.cli("schema", "delete", "execution", "--yes")
+    for path in "execution.qty", "detail.execution.qty":
+        done = node.cli("pattern", "check", "--pattern", "-", text=json.dumps({path: [1]}).encode(), code=2)
+        assert b"the type execution has no schema any more" in done.stderr
     assert all("execution" not in e for e in lines(node, "query", "--type", "execution"))
     audit = node.cli("log", "audit", node.data).stdout
     assert b"schema set execution" in audit and b"schema delete execution" in audit

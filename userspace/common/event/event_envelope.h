@@ -31,6 +31,8 @@ enum envelope_member {
 
 extern const char *const envelope_member_name[ENVELOPE_MEMBERS];
 
+#define ENVELOPE_IN_DETAIL "detail." /* begins the paths into that member */
+
 /* The member with this name, or -ENOENT. */
 int envelope_member_find(const char *name, size_t bytes);
 

@@ -27,6 +27,16 @@ void *pattern_memory(struct pattern *p, size_t bytes)
     return m->data;
 }
 
+static void free_memory(struct pattern *p)
+{
+    struct memory *m;
+
+    while ((m = p->memory) != NULL) {
+        p->memory = m->next;
+        free(m);
+    }
+}
+
 int compile_fault(const struct compiler *c, const struct json_node *where,
                   const struct pattern_field *f, const char *format, ...)
 {
@@ -37,8 +47,8 @@ int compile_fault(const struct compiler *c, const struct json_node *where,
     if (f != NULL)
         n = (int)text_json_put(path, f->path, f->path_bytes < 80 ? f->path_bytes : 80);
     /* Without the quotes, which no name needs here. */
-    return text_fault(c->fault, c->text, where->at, "%.*s%s%s", n > 2 ? n - 2 : 0, path + 1,
-                      n > 2 ? ": " : "", sentence);
+    return text_fault(c->fault, c->text, c->text != NULL ? where->at : 0, "%.*s%s%s",
+                      n > 2 ? n - 2 : 0, path + 1, n > 2 ? ": " : "", sentence);
 }
 
 /* --- fields ----------------------------------------------------------------------------------- */
@@ -231,6 +241,27 @@ static bool leaves_give(const struct pattern_object *o,
     return true;
 }
 
+static bool keeps_meaning(const struct pattern_field *f, void *compiler)
+{
+    return known_field_check_again(compiler, f) == 0;
+}
+
+/* The conditions are checked by compiling the pattern's tree once more. */
+int pattern_check_again(const struct pattern *p, const struct schemas *all,
+                        struct text_fault *fault)
+{
+    struct pattern again = { .of = p->of, .is_of_envelope = p->is_of_envelope, .tree = p->tree };
+    struct compiler c = { .pattern = &again, .schemas = all, .fault = fault };
+
+    assert(p->of == PATTERN_OF_EVENTS);
+    const int rc = leaves_give(&p->top, keeps_meaning, &c)
+                       ? object_compile(&c, &again.top, NULL, &p->tree.node[1], false)
+                       : -EINVAL;
+
+    free_memory(&again);
+    return rc;
+}
+
 static bool add_body_bit(const struct pattern_field *f, void *fields)
 {
     if (f->of_schema != NULL)
@@ -238,19 +269,9 @@ static bool add_body_bit(const struct pattern_field *f, void *fields)
     return true;
 }
 
-/* The two fields may be of different revisions, so their numbers are compared. */
 static bool is_not_in(const struct pattern_field *f, void *field)
 {
-    const struct schema_field *outer = field, *inner = f->of_schema;
-
-    if (inner == NULL || inner->schema->type != outer->schema->type)
-        return true;
-    while (inner->depth > outer->depth)
-        inner = inner->parent;
-    for (; inner->depth == outer->depth && inner->number == outer->number && outer->depth > 0;
-         outer = outer->parent)
-        inner = inner->parent;
-    return outer->depth > 0;
+    return f->of_schema == NULL || !schemas_field_is_in(f->of_schema, field);
 }
 
 bool pattern_reads_field(const struct pattern *p, const struct schema_field *f)
@@ -342,14 +363,9 @@ bool pattern_is_of_envelope(const struct pattern *p) { return p->is_of_envelope;
 
 void pattern_free(struct pattern *p)
 {
-    struct memory *m;
-
     if (p == NULL)
         return;
-    while ((m = p->memory) != NULL) {
-        p->memory = m->next;
-        free(m);
-    }
+    free_memory(p);
     json_tree_fini(&p->tree);
     free(p);
 }

@@ -19,6 +19,11 @@
 static const char *const details[] = { "trade", "quote", "orderbook", "custom", "enrichment" };
 #define BUILT_IN 3u /* the first so many are types, too */
 
+static const struct schemas *schemas_of(const struct compiler *c)
+{
+    return c->schemas ?: schemas_now();
+}
+
 /* bid_price is bidPrice, as in event.proto; and "time" rather means timestamp than type. */
 static const char *nearest_member(char *name)
 {
@@ -53,7 +58,7 @@ static int unknown_member(const struct compiler *c, const struct pattern_field *
         if (strcmp(name, details[i]) == 0)
             return compile_fault(c, where, f,
                                  "events have these fields at the top, as in {\"price\": [187.5]}");
-    const struct schemas *all = schemas_now();
+    const struct schemas *all = schemas_of(c);
 
     for (unsigned type = SETTINGS_CUSTOM_MIN; type < SETTINGS_TYPES; type++) {
         const struct schema *s = all->of[type];
@@ -255,17 +260,37 @@ static enum value_kind kind_in_json(const struct schema_field *f)
     return schema_is_number(f) ? VALUE_NUMBER : f->kind == SCHEMA_BOOL ? VALUE_TRUE : VALUE_TEXT;
 }
 
+#define WAYS (SCHEMAS_INTO_MAPS | SCHEMAS_INTO_LISTS)
+
+/* Where the event's own names begin in a field's path. */
+static size_t event_path_at(const struct pattern_field *f)
+{
+    return f->envelope == ENVELOPE_DETAIL ? strlen(ENVELOPE_IN_DETAIL) : 0;
+}
+
+int known_field_check_again(const struct compiler *c, const struct pattern_field *f)
+{
+    const size_t at = event_path_at(f);
+    char error[SCHEMA_ERROR_BYTES];
+
+    if (f->of_schema == NULL || schemas_find_again(c->schemas, f->path + at, f->path_bytes - at,
+                                                   WAYS, f->of_schema, error) == 0)
+        return 0;
+    return compile_fault(c, NULL, f, "%s", error);
+}
+
+/* Returns -ENOENT, without a fault, if the path is not about a schema. */
 static int schema_field_check(const struct compiler *c, struct pattern_field *f,
                               const struct json_node *where)
 {
     char error[SCHEMA_ERROR_BYTES];
-    int rc = schemas_find(schemas_now(), f->path, f->path_bytes,
-                          SCHEMAS_INTO_MAPS | SCHEMAS_INTO_LISTS, &f->of_schema, error);
+    const size_t at = event_path_at(f);
+    int rc =
+        schemas_find(schemas_of(c), f->path + at, f->path_bytes - at, WAYS, &f->of_schema, error);
     const struct schema_field *of = f->of_schema;
 
     if (rc < 0)
-        return rc == -ENOENT ? unknown_member(c, f, where)
-                             : compile_fault(c, where, f, "%s", error);
+        return rc == -ENOENT ? rc : compile_fault(c, where, f, "%s", error);
     if (f->object != NULL) /* a key of a map may have points */
         return of->kind == SCHEMA_MESSAGE || of->parent->label == SCHEMA_MAP
                    ? 0
@@ -324,7 +349,8 @@ bool known_fields_are_envelope(const struct json_tree *t, enum pattern_of of)
     return (seen & SEEN_ENVELOPE) != 0 || (seen == 0 && of == PATTERN_OF_ENVELOPES);
 }
 
-/* A producer's own object may have any field, with any value. */
+/* A producer's own object may have any field, with any value. So only the paths in `detail` that
+ * are about a schema are checked. */
 static int envelope_check(const struct compiler *c, struct pattern_field *f,
                           const struct json_node *where)
 {
@@ -343,13 +369,14 @@ static int envelope_check(const struct compiler *c, struct pattern_field *f,
         return compile_fault(c, where, f,
                              "this is an object; write conditions for its fields, as in "
                              "{\"detail\": {\"type\": [\"trade\"]}}");
-    if (f->depth > 1) {
-        const int member =
-            event_member_find(rest, first_name_bytes(rest, f->path_bytes - top_bytes - 1));
+    if (f->depth == 1)
+        return 0;
+    const int member =
+        event_member_find(rest, first_name_bytes(rest, f->path_bytes - top_bytes - 1));
+    const int rc = member < 0 ? schema_field_check(c, f, where) : 0;
 
-        f->member = member >= 0 ? member : -1;
-    }
-    return 0;
+    f->member = member >= 0 ? member : -1;
+    return rc == -ENOENT ? 0 : rc;
 }
 
 /* --- any field -------------------------------------------------------------------------------- */
@@ -367,8 +394,10 @@ int known_field_check(const struct compiler *c, struct pattern_field *f,
         return envelope_check(c, f, where);
     f->member = event_member_find(f->path, top_bytes);
     if (f->member < 0) {
+        const int rc = schema_field_check(c, f, where);
+
         f->member = -1;
-        return schema_field_check(c, f, where);
+        return rc == -ENOENT ? unknown_member(c, f, where) : rc;
     }
     kind = event_member_kind((unsigned)f->member);
     if (kind != VALUE_LIST && kind != VALUE_OBJECT)

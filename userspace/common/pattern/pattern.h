@@ -25,6 +25,7 @@
 #define PATTERN_BYTES_MAX (16u * 1024)
 
 struct pattern;
+struct schemas;
 
 enum pattern_of {
     PATTERN_OF_ANY,    /* of any JSON object */
@@ -38,6 +39,11 @@ enum pattern_of {
 int pattern_compile(struct pattern **ret, const char *json, size_t bytes, enum pattern_of of,
                     struct text_fault *fault);
 void pattern_free(struct pattern *p);
+
+/* Would these schemas accept the pattern, too, and give its names the same fields? Returns 0,
+ * -ENOMEM, or -EINVAL and a fault without a place. For PATTERN_OF_EVENTS alone. */
+int pattern_check_again(const struct pattern *p, const struct schemas *all,
+                        struct text_fault *fault);
 
 /* Is it for the envelope of events? */
 bool pattern_is_of_envelope(const struct pattern *p);

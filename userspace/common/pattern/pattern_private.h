@@ -37,8 +37,8 @@ struct pattern_field {
     uint32_t depth; /* how many names the path has */
     int member;     /* of a stored event's top: its number (event_view.h) */
     int envelope; /* for the envelope: its member there. `member` is then that of `detail`, or -1 */
-    /* Of a flat pattern: what the path names in the schema that was in force. A match goes by the
-     * names, so that it follows the changes of the schema. */
+    /* What the path names in the schema that was in force. A match goes by the names, so that it
+     * follows the changes of the schema. */
     const struct schema_field *of_schema;
     struct pattern_object *object;
     struct condition *conditions; /* when there is no object: one of them has to hold */
@@ -67,7 +67,8 @@ struct pattern {
 
 struct compiler {
     struct pattern *pattern;
-    const char *text; /* the pattern's own, for places */
+    const char *text;              /* the pattern's own, for places; may be NULL */
+    const struct schemas *schemas; /* NULL: those in force, which may have to be fetched */
     struct text_fault *fault;
 };
 
@@ -94,5 +95,7 @@ bool known_fields_are_envelope(const struct json_tree *t, enum pattern_of of);
 /* Is this a field of stored events, with this object or these conditions? where: in the pattern. */
 int known_field_check(const struct compiler *c, struct pattern_field *f,
                       const struct json_node *where);
+/* Does the path of a field name the same in c->schemas as when it was checked? */
+int known_field_check_again(const struct compiler *c, const struct pattern_field *f);
 
 #endif

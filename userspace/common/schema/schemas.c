@@ -5,9 +5,11 @@
 
 #include <errno.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/distance.h"
 #include "base/text_fault.h"
 
 static const struct schemas none;
@@ -39,6 +41,30 @@ const struct schema *schemas_named(const struct schemas *all, const char *name, 
     return NULL;
 }
 
+/* No type with a schema has the path's first name. */
+static int refuse_type(const struct schemas *all, const char *path, const char *end,
+                       char error[SCHEMA_ERROR_BYTES])
+{
+    const size_t n = schema_name_bytes(path, end);
+    const char *const second = path + n < end ? path + n + 1 : end;
+    char name[SCHEMA_NAME_MAX + 3];
+
+    snprintf(name, sizeof name, "%.*s", (int)n, path);
+    for (unsigned type = SETTINGS_CUSTOM_MIN; type < SETTINGS_TYPES; type++) {
+        const struct schema *s = all->of[type], *deleted = all->deleted[type];
+
+        if (deleted != NULL && strcmp(name, schema_name(deleted)) == 0)
+            return text_refuse(error, SCHEMA_ERROR_BYTES, "the type %s has no schema any more",
+                               name);
+        if (s != NULL && second < end && name_distance(name, schema_name(s)) <= 1 &&
+            schema_named(s->field, second, schema_name_bytes(second, end)) != NULL)
+            return text_refuse(error, SCHEMA_ERROR_BYTES,
+                               "no such type has a schema; the nearest one is \"%s\"",
+                               schema_name(s));
+    }
+    return -ENOENT;
+}
+
 int schemas_find(const struct schemas *all, const char *path, size_t bytes, unsigned ways,
                  const struct schema_field **ret, char error[SCHEMA_ERROR_BYTES])
 {
@@ -48,7 +74,7 @@ int schemas_find(const struct schemas *all, const char *path, size_t bytes, unsi
     char known[SCHEMA_PATH_BYTES];
 
     if (s == NULL)
-        return -ENOENT;
+        return refuse_type(all, path, end, error);
     const struct schema_field *f = s->field, *next;
 
     for (; (path += n) < end; f = next) {
@@ -74,6 +100,30 @@ int schemas_find(const struct schemas *all, const char *path, size_t bytes, unsi
     return 0;
 }
 
+bool schemas_field_is_in(const struct schema_field *inner, const struct schema_field *outer)
+{
+    if (inner->schema->type != outer->schema->type)
+        return false;
+    while (inner->depth > outer->depth)
+        inner = inner->parent;
+    for (; inner->depth == outer->depth && inner->number == outer->number && outer->depth > 0;
+         outer = outer->parent)
+        inner = inner->parent;
+    return outer->depth == 0;
+}
+
+int schemas_find_again(const struct schemas *all, const char *path, size_t bytes, unsigned ways,
+                       const struct schema_field *was, char error[SCHEMA_ERROR_BYTES])
+{
+    const struct schema_field *now = NULL;
+
+    if (schemas_find(all, path, bytes, ways, &now, error) == -EINVAL)
+        return -EINVAL;
+    if (was == NULL || (now != NULL && now->depth == was->depth && schemas_field_is_in(now, was)))
+        return 0;
+    return text_refuse(error, SCHEMA_ERROR_BYTES, "this name would mean another field");
+}
+
 static int add_schema(struct schemas *to, const char *json)
 {
     char error[SCHEMA_ERROR_BYTES];
@@ -85,13 +135,14 @@ static int add_schema(struct schemas *to, const char *json)
     const uint32_t type = s->type;
     const bool is_known =
         published != NULL && memmem(published, published_bytes, json, strlen(json) + 1) != NULL;
+    const struct schema **place = schema_is_deleted(s) ? &to->deleted[type] : &to->of[type];
+    const struct schema *older =
+        schema_is_deleted(s) ? to->older->deleted[type] : to->older->of[type];
 
-    if (is_known || schema_is_deleted(s) || to->of[type] != NULL) {
+    if (*place == NULL)
+        *place = is_known ? older : s;
+    if (*place != s)
         free(s);
-        to->of[type] = to->of[type] ?: is_known ? to->older->of[type] : NULL;
-    } else {
-        to->of[type] = s;
-    }
     return 0;
 }
 
@@ -110,9 +161,12 @@ int schemas_publish(const char *list, size_t bytes)
         e = add_schema(next, at);
     }
     if (e < 0) {
-        for (unsigned type = 0; next != NULL && type < SETTINGS_TYPES; type++)
+        for (unsigned type = 0; next != NULL && type < SETTINGS_TYPES; type++) {
             if (next->of[type] != next->older->of[type])
                 free((void *)next->of[type]);
+            if (next->deleted[type] != next->older->deleted[type])
+                free((void *)next->deleted[type]);
+        }
         free(next);
         free(copy);
         return e;

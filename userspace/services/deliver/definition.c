@@ -380,6 +380,23 @@ char *rule_definition_json(const struct rule_definition *d, bool for_log)
     return json_of(&group, 0, &unused);
 }
 
+int rule_definition_check_again(const struct rule_definition *d, const struct schemas *all,
+                                struct text_fault *f)
+{
+    int e = d->pattern != NULL ? pattern_check_again(d->pattern, all, f) : 0;
+
+    for (unsigned i = 0; e == 0 && i < RULE_TARGETS_MAX; i++) {
+        const struct target_options *o = d->target[i].spec.options;
+
+        if (!d->target[i].is_there)
+            continue;
+        e = template_check_again(&o->body, all, f) ?: template_check_again(&o->subject, all, f);
+        for (uint32_t k = 0; e == 0 && k < o->n_named; k++)
+            e = template_check_again(&o->named[k].value, all, f);
+    }
+    return e;
+}
+
 const char *rule_newest_key(const struct rule_definition *d)
 {
     for (unsigned i = 0; i < RULE_TARGETS_MAX; i++) {

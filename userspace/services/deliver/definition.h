@@ -60,6 +60,11 @@ void rule_definition_fini(struct rule_definition *d); /* accepts a zeroed one */
  * are left out. */
 char *rule_definition_json(const struct rule_definition *d, bool for_log);
 
+/* Would these schemas accept its pattern and its templates, too, and give their names the same
+ * fields? Returns 0, -ENOMEM, or -EINVAL and a fault without a place. */
+int rule_definition_check_again(const struct rule_definition *d, const struct schemas *all,
+                                struct text_fault *f);
+
 /* Names a key of it that nodes before PEER_VERSION_DEFAULTS cannot read, or returns NULL. */
 const char *rule_newest_key(const struct rule_definition *d);
 

@@ -41,7 +41,8 @@ struct template_part {
     const char *text; /* the author's, the name of an attribute, or a path */
     size_t bytes;
     unsigned member;
-    bool quoted; /* it stands inside a JSON string */
+    bool quoted;                          /* it stands inside a JSON string */
+    const struct schema_field *of_schema; /* what the path named when it was read, or NULL */
 };
 
 /* --- reading ---------------------------------------------------------------------------------- */
@@ -78,16 +79,48 @@ static bool path_read(struct template_part *p, const char *at, size_t bytes)
     if (member < 0 || point == NULL || !event_member_is_extra((unsigned)member) ||
         event_member_kind((unsigned)member) != VALUE_OBJECT)
         return false;
-    *p = (struct template_part){ FIELD_EXTRA, point + 1, bytes - top - 1, (unsigned)member, false };
+    *p = (struct template_part){ .field = FIELD_EXTRA,
+                                 .text = point + 1,
+                                 .bytes = bytes - top - 1,
+                                 .member = (unsigned)member };
     return true;
+}
+
+/* Returns the end of a part's path that may be about a schema, or NULL. */
+static const char *message_path(const struct template_part *p, size_t *ret_bytes)
+{
+    const size_t prefix = p->field == FIELD_ENVELOPE ? strlen(ENVELOPE_IN_DETAIL) : 0;
+
+    if ((p->field != FIELD_MESSAGE && p->field != FIELD_ENVELOPE) || p->bytes <= prefix ||
+        memcmp(p->text, ENVELOPE_IN_DETAIL, prefix) != 0)
+        return NULL;
+    const char *const path = p->text + prefix;
+
+    if (event_member_find(path, schema_name_bytes(path, p->text + p->bytes)) >= 0)
+        return NULL;
+    *ret_bytes = p->bytes - prefix;
+    return path;
+}
+
+/* Returns -ENOENT, without a fault, if the part is not about a schema. */
+static int message_read(struct template_part *p, const struct yaml_node *n, struct text_fault *f)
+{
+    char error[SCHEMA_ERROR_BYTES];
+    size_t bytes;
+    const char *path = message_path(p, &bytes);
+    const int e = path != NULL ? schemas_find(schemas_now(), path, bytes, SCHEMAS_INTO_MAPS,
+                                              &p->of_schema, error)
+                               : -ENOENT;
+
+    return e == -EINVAL ? spec_fault(f, n, "{{%.*s}}: %s", (int)MIN(p->bytes, 80), p->text, error)
+                        : e;
 }
 
 /* Reads the name between the braces. */
 static int field_read(struct template_part *p, const struct yaml_node *n, const char *at,
                       const char *end, struct text_fault *f)
 {
-    char name[64], error[SCHEMA_ERROR_BYTES];
-    const struct schema_field *of_schema;
+    char name[64];
     int member;
 
     while (at < end && *at == ' ')
@@ -96,16 +129,15 @@ static int field_read(struct template_part *p, const struct yaml_node *n, const 
         end--;
     const size_t bytes = (size_t)(end - at), prefix = strlen(ATTRIBUTE);
 
-    if (strcspn(at, "\n\t{") >= bytes && path_read(p, at, bytes))
-        return 0;
-    const bool is_own = event_member_find(at, schema_name_bytes(at, end)) >= 0;
-    const int e = !is_own && strcspn(at, "\n\t{") >= bytes
-                      ? schemas_find(schemas_now(), at, bytes, SCHEMAS_INTO_MAPS, &of_schema, error)
-                      : -ENOENT;
+    if (strcspn(at, "\n\t{") >= bytes) {
+        struct template_part path = { .field = FIELD_MESSAGE, .text = at, .bytes = bytes };
+        const bool is_json = path_read(&path, at, bytes);
+        const int e = message_read(&path, n, f);
 
-    if (e != -ENOENT) {
-        *p = (struct template_part){ .field = FIELD_MESSAGE, .text = at, .bytes = bytes };
-        return e < 0 ? spec_fault(f, n, "{{%.*s}}: %s", (int)MIN(bytes, 80), at, error) : 0;
+        if (is_json || e != -ENOENT) {
+            *p = path;
+            return e == -ENOENT ? 0 : e;
+        }
     }
     if (bytes >= sizeof name || strcspn(at, "\n\t") < bytes)
         return spec_fault(f, n, "the name of a field must follow {{, like {{symbol}}");
@@ -231,6 +263,21 @@ int template_read(struct template *ret, const struct yaml_node *n, enum template
     if (context == TEMPLATE_JSON)
         return sample_check(ret, n, f);
     return context == TEMPLATE_SUBJECT ? subject_check(ret, n, f) : 0;
+}
+
+int template_check_again(const struct template *t, const struct schemas *all, struct text_fault *f)
+{
+    for (uint32_t i = 0; i < t->parts; i++) {
+        const struct template_part *p = &t->part[i];
+        char error[SCHEMA_ERROR_BYTES];
+        size_t bytes;
+        const char *path = message_path(p, &bytes);
+
+        if (path != NULL &&
+            schemas_find_again(all, path, bytes, SCHEMAS_INTO_MAPS, p->of_schema, error) < 0)
+            return text_fault(f, "", 0, "{{%.*s}}: %s", (int)MIN(p->bytes, 80), p->text, error);
+    }
+    return 0;
 }
 
 void template_fini(struct template *t)
@@ -412,10 +459,10 @@ static struct value path_value(const struct template_part *p, const struct templ
 }
 
 /* A field that does not fit its schema fails the delivery, because null would be wrong. */
-static struct value message_value(const struct template_part *p, const struct template_values *v)
+static struct value message_value(const char *path, size_t bytes, const struct template_values *v)
 {
     v->view->has_misfit = false;
-    const struct body_node node = event_message_at(v->view, p->text, p->bytes);
+    const struct body_node node = event_message_at(v->view, path, bytes);
     const struct value value = body_value(node, false, v->view->made);
 
     v->view->is_bad |= v->view->has_misfit;
@@ -423,6 +470,21 @@ static struct value message_value(const struct template_part *p, const struct te
         return value;
     body_append_json(v->scratch, node, false);
     return text_of(value.kind, buffer_text(v->scratch));
+}
+
+/* A path into the event's message is read by the schema, which knows the fields' former names. */
+static struct value envelope_path_value(const struct template_part *p,
+                                        const struct template_values *v)
+{
+    size_t bytes;
+    const char *path = message_path(p, &bytes);
+    const struct schema *s = path != NULL ? event_schema(v->view) : NULL;
+
+    if (s != NULL && !event_view_extra(v->view)->is_whole &&
+        schema_name_bytes(path, path + bytes) == s->field->name_bytes &&
+        memcmp(path, schema_name(s), s->field->name_bytes) == 0)
+        return message_value(path, bytes, v);
+    return path_value(p, v);
 }
 
 /* Each value but VALUE_NONE has a text here, which is its JSON unless it is VALUE_TEXT. */
@@ -450,9 +512,12 @@ static struct value value_of(const struct template_part *p, const struct templat
     case FIELD_ATTRIBUTE:
         return attribute_of(p, v->view);
     case FIELD_MESSAGE:
-        return message_value(p, v);
-    case FIELD_EXTRA:
+        value = message_value(p->text, p->bytes, v);
+        break;
     case FIELD_ENVELOPE:
+        value = envelope_path_value(p, v);
+        break;
+    case FIELD_EXTRA:
         value = path_value(p, v);
         break;
     default:

@@ -23,6 +23,8 @@
 /* A value in a line, a header or a subject is cut after so many bytes. */
 #define TEMPLATE_SHORT_BYTES 256u
 
+struct schemas;
+
 enum template_context {
     TEMPLATE_JSON,    /* a value is escaped inside a string, and is a JSON value elsewhere */
     TEMPLATE_TEXT,    /* its control characters become spaces */
@@ -57,6 +59,10 @@ struct template_values {
 int template_read(struct template *ret, const struct yaml_node *n, enum template_context context,
                   struct text_fault *f);
 void template_fini(struct template *t);
+
+/* Would these schemas accept the template, too, and give its names the same fields? Returns 0, or
+ * -EINVAL and a fault without a place. */
+int template_check_again(const struct template *t, const struct schemas *all, struct text_fault *f);
 
 /* Appends to out. Returns 0, or -EBADMSG if the event cannot be read. */
 int template_render(const struct template *t, const struct template_values *v, struct buffer *out);

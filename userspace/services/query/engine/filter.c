@@ -76,9 +76,7 @@ int matcher_init(struct matcher *m, const char *text, char error[MATCHER_ERROR_B
                  fault.column, fault.sentence);
     if (e < 0)
         return e;
-    if (m->pattern != NULL && (pattern_fields(m->pattern) & EVENT_BODY_FIELDS) != 0 &&
-        (m->text = strdup(text)) == NULL)
-        return -ENOMEM;
+    m->reads_bodies = m->pattern != NULL && (pattern_fields(m->pattern) & EVENT_BODY_FIELDS) != 0;
     m->view = malloc(sizeof *m->view);
     return m->view != NULL ? 0 : -ENOMEM;
 }
@@ -93,7 +91,6 @@ void matcher_fini(struct matcher *m)
 {
     pattern_free(m->pattern);
     free(m->view);
-    free(m->text);
 }
 
 bool matcher_asks_for_risk(const struct matcher *m)
@@ -103,15 +100,12 @@ bool matcher_asks_for_risk(const struct matcher *m)
 
 int matcher_check(struct matcher *m)
 {
-    const struct schemas *now = m->text != NULL ? schemas_now() : NULL;
-    struct pattern *again = NULL;
+    const struct schemas *now = m->reads_bodies ? schemas_now() : NULL;
 
     if (now == m->schemas)
         return 0;
-    const int e = pattern_compile(&again, m->text, strlen(m->text), PATTERN_OF_EVENTS,
-                                  &(struct text_fault){ 0 });
+    const int e = pattern_check_again(m->pattern, now, &(struct text_fault){ 0 });
 
-    pattern_free(again);
     if (e == 0)
         m->schemas = now;
     return e == -EINVAL ? PATTERN_OUTDATED : e;

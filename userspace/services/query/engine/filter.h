@@ -24,13 +24,13 @@ bool filter_wants(const struct filter *f, const struct block_view *view, uint32_
 #define MATCHER_ERROR_BYTES 512u
 
 struct matcher {
-    char *text;                    /* of a pattern that reads fields of schemas, or NULL */
     const struct schemas *schemas; /* the last ones that it has fitted */
     struct pattern *pattern;       /* may be NULL */
     struct event_view *view;       /* NULL: every event matches */
     char other_type[QUERY_NAMES_MAX][EXTRA_TYPE_BYTES_MAX + 1];
     unsigned other_types;
-    bool has_misfits; /* it has wanted a field that does not fit its schema */
+    bool reads_bodies; /* so its pattern depends on the schemas */
+    bool has_misfits;  /* it has wanted a field that does not fit its schema */
     const char *(*type_name)(unsigned type); /* of the users' own types; the owner's, may be NULL */
 };
 

@@ -131,62 +131,22 @@ static int find_type(struct asked *a, struct revision *c, uint32_t chosen)
 
 /* --- rules ------------------------------------------------------------------------------------ */
 
-/* Is the name a key of the definition's JSON, or a part of a path in a key or in a template? */
-static bool names_fields(const char *json, size_t bytes, const char *name, size_t n)
+/* Refuses the next revision if a rule would become invalid, or would come to mean another field. */
+static int check_rules(struct asked *a, const struct schema *next)
 {
-    const char *const end = json + bytes;
+    struct schemas then = *schemas_now();
+    struct text_fault f;
+    int e = a->definition == NULL ? asked_definitions(a) : 0;
 
-    for (const char *at = json + 1; (at = memmem(at, (size_t)(end - at), name, n)) != NULL; at++) {
-        const char *before = at - 1, *after = at + n;
-
-        while (after < end && *after == ' ')
-            after++;
-        while (before > json && *before == ' ')
-            before--;
-        if (end - after < 2 || strchr("\"{.", *before) == NULL)
-            continue;
-        if (*after == '.')
-            after += strcspn(after, "\"}");
-        if (end - after >= 2 && (memcmp(after, "\":", 2) == 0 || memcmp(after, "}}", 2) == 0))
-            return true;
-    }
-    return false;
-}
-
-/* Refuses if a rule names fields of the type, and has this name in them. */
-static int check_unused(struct asked *a, const char *name, size_t bytes)
-{
-    const char *const type = a->request->name;
-
-    for (const sluice_v1_RuleState *r = a->rules.rule; r < a->rules.rule + a->rules.n; r++) {
-        const char *json = rules_definition(&a->rules, r);
-
-        if (names_fields(json, r->definition_bytes, type, strlen(type)) &&
-            names_fields(json, r->definition_bytes, name, bytes))
+    then.of[next->type] = schema_is_deleted(next) ? NULL : next;
+    then.deleted[next->type] = schema_is_deleted(next) ? next : NULL;
+    for (uint32_t i = 0; e == 0 && i < a->rules.n; i++) {
+        e = rule_definition_check_again(&a->definition[i], &then, &f);
+        if (e == -EINVAL)
             return asked_refuse(a, -EBUSY,
-                                "the rule %s names %.*s, which would lose its meaning: change or "
-                                "delete the rule first",
-                                r->name, (int)bytes, name);
+                                "the rule %s would break, so change or delete it first: %.300s",
+                                a->rules.rule[i].name, f.sentence);
     }
-    return 0;
-}
-
-/* A rule must not come to mean another field by a former name, nor to name a part of a list. */
-static int check_rules(struct asked *a, const struct schema_field *was,
-                       const struct schema_field *now)
-{
-    const bool is_list = was->children > 0 && schema_is_list(was) != schema_is_list(now);
-    int e = is_list ? check_unused(a, was->name, was->name_bytes) : 0;
-
-    for (const char *at = was->former; e == 0 && *at != '\0'; at += *at == ' ') {
-        const size_t n = strcspn(at, " ");
-
-        if (is_list || schema_named(now->parent, at, n) != now)
-            e = check_unused(a, at, n);
-        at += n;
-    }
-    for (unsigned i = 0; e == 0 && i < was->children; i++)
-        e = check_rules(a, was->child[i], schema_numbered(now, was->child[i]->number));
     return e;
 }
 
@@ -211,8 +171,6 @@ static int make_set(struct asked *a, struct revision *c)
     if (e == 0)
         e = read_stored(a, c, type)
                 ?: schema_evolve(&c->next, (uint32_t)type, c->stored, draft, NULL, a->error);
-    if (e == 0 && c->stored != NULL)
-        e = check_rules(a, c->stored->field, c->next->field);
     free(draft);
     return e;
 }
@@ -227,7 +185,7 @@ static int make_delete(struct asked *a, struct revision *c)
     if (c->stored == NULL || schema_is_deleted(c->stored) || strcmp(schema_name(c->stored), name))
         return asked_refuse(a, -ENOENT, "the type %s has no schema", name);
     c->next = schema_deleted(c->stored);
-    return c->next != NULL ? check_unused(a, name, strlen(name)) : -ENOMEM;
+    return c->next != NULL ? 0 : -ENOMEM;
 }
 
 static int make_change(struct asked *a, struct revision *c)
@@ -235,6 +193,8 @@ static int make_change(struct asked *a, struct revision *c)
     const bool sets = a->request->kind == KIND(SCHEMA_SET);
     int e = pipeline_settings(a->p, &c->settings) ?: sets ? make_set(a, c) : make_delete(a, c);
 
+    if (e == 0)
+        e = check_rules(a, c->next);
     if (e == 0 && (e = schema_write(c->entry.definition, c->next)) == -EMSGSIZE)
         return asked_refuse(a, e,
                             "%s is too large: a schema has at most %u bytes, with what was removed",
