@@ -509,14 +509,14 @@ const tests = {
     await sees('.region', /Region 2, active.*node 4/)
     await sees('.commands code', 'sluice cluster rejoin')
   },
-  async 'the fields of an own message are text with all digits, and a body that does not fit says why'() {
+  async 'the fields of an own message are text with all digits, and a body that does not fit says why beside its good fields'() {
     const own = await Node.make('own')
     const send = (id, ...body) => own.post([{ type: 'execution', source: 'oms', id, timestamp: new Date().toISOString(), bodyBase64: Buffer.from(body).toString('base64') }])
     fs.writeFileSync(path.join(own.home, 'firm.proto'), `syntax = "proto3";
       message Leg { uint64 size = 1; }
       message Execution { string account = 1; int64 qty = 2; Leg leg = 3; repeated uint64 fills = 4; }`)
     await own.cli('config', 'set', 'type.execution', '64')
-    await send('early', 10, 1, 255)
+    await send('early', 10, 1, 255, 16, 5)
     await own.cli('schema', 'set', 'execution', 'firm.proto', 'Execution')
     const long = [0x81, ...Array(6).fill(0x80), 0x10] // 2^53 + 1
     await send('good', 10, HOSTILE.length, ...Buffer.from(HOSTILE), 16, ...long, 26, 9, 8, ...long, 34, 9, 7, ...long)
@@ -524,7 +524,7 @@ const tests = {
     await row('good')
     assert.deepEqual(await texts('td[data-name=Fields]'), [
       `account: ${HOSTILE}, qty: 9007199254740993, leg.size: 9007199254740993, fills: [7,9007199254740993]`,
-      'Does not fit its schema: execution.account is not UTF-8'])
+      'Does not fit its schema: execution.account is not UTF-8. qty: 5, fills: []'])
     await fits('own-message')
     await open('events', { where: '{"execution": {"account": [{"prefix": "<"}]}}' })
     await sees('#found', 'do not fit the schema')

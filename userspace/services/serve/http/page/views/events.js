@@ -31,10 +31,11 @@ const isObject = value => value != null && Object.getPrototypeOf(value) === Obje
 const pairs = (path, value) => (isObject(value)
   ? Object.entries(value).flatMap(([name, inner]) => pairs(path ? `${path}.${name}` : name, inner))
   : [`${path}: ${Array.isArray(value) ? JSON.stringify(value) : value}`])
-/** The fields of a user's own message are under the type's name. @param {LogEvent} e */
+/** The fields of a user's own message are under the type's name, without those that do not fit. @param {LogEvent} e */
 function ownFields(e) {
   const message = Object.entries(e).find(([name]) => name === e.type)?.[1]
-  return e.schemaError ? bad(`Does not fit its schema: ${e.schemaError}`) : isObject(message) && pairs('', message).join(', ')
+  const fields = isObject(message) && pairs('', message).join(', ')
+  return e.schemaError ? make('span', {}, bad(`Does not fit its schema: ${e.schemaError}.`), fields && ' ' + fields) : fields
 }
 
 /**
