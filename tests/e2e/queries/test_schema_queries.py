@@ -5,6 +5,7 @@ import collections
 import csv
 import datetime
 import glob
+import http.client
 import io
 import json
 import math
@@ -256,6 +257,23 @@ def test_a_field_that_does_not_fit_is_reported(desk: Desk, order: str) -> None:
     for column, is_warned in ("execution.qty", False), ("execution.leg.venue", True), ("execution", True):
         expect_equal(ask("--type", "execution", "--columns", "id," + column, *late)[1], is_warned, column)
     expect_equal(desk.get("/events", where='{"execution.qty": [0]}', order=order)["warnings"], ["misfits"], "HTTP")
+
+
+@pytest.mark.parametrize("form", ["csv", "ndjson"])
+@pytest.mark.parametrize("asked", [{"columns": "id,execution"}, {"where": '{"execution.qty": [{"exists": true}]}'}])
+def test_a_stream_breaks_off_if_it_is_too_late_to_warn(desk: Desk, form: str, asked: dict[str, str]) -> None:
+    """The bodies that do not fit are among the oldest events, and the headers go with the first rows."""
+    def read(**more: str) -> tuple[str | None, int]:
+        options = urllib.parse.urlencode({"format": form, "limit": 0, **asked, **more})
+        with urllib.request.urlopen("http://127.0.0.1:%d/events?%s" % (desk.port, options)) as response:
+            return response.headers["Sluice-Warnings"], len(response.read().splitlines())
+
+    warning, rows = read(order="oldest")
+    expect(warning == "misfits" and rows > EVENTS - len(MISFITS), "an early one:", warning, rows)
+    with pytest.raises((ConnectionResetError, http.client.IncompleteRead)):
+        read(order="newest")
+    expect_equal(read(order="newest", **{"allow-doubtful": "true"}), (None, rows), "a reader that accepts them")
+    expect_equal(read(order="newest", limit="3000"), (None, 3000 + (form == "csv")), "rows that all fit")
 
 
 def test_patterns_reach_into_messages_lists_and_maps(desk: Desk) -> None:

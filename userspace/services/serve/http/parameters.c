@@ -162,7 +162,7 @@ static const struct parameter {
     ROW(BOOK, "at", "TIME", FLAG_TEXT(at), "")
     ROW(BOOK, "venue", "VENUE", FLAG_TEXT(venue), "")
     ROW(BOOK, "depth", "N", FLAG_NUMBER(request.book_depth, 1, EVENT_LEVELS_MAX), "")
-    ROW(BOOK, "allow-doubtful", NULL, FLAG_BOOL(allows_doubt), "")
+    ROW(EVENTS | LATEST | BOOK, "allow-doubtful", NULL, FLAG_BOOL(allows_doubt), "")
     ROW(GAPS, "producer", "NAME", FLAG_TEXT(producer), "")
     ROW(GAPS, "show", "KIND", FLAG_CHOICE(gaps.request.kind, "open|closed|runs"), "")
     ROW(GAPS, "skip", "N", FLAG_NUMBER(gaps.skip, 0, UINT64_MAX), "")

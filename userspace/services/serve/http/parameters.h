@@ -61,7 +61,7 @@ struct http_output {
     enum time_form times;
     bool verbatim; /* CSV has no guard for spreadsheets */
     bool has_columns, has_decimals;
-    bool allows_doubt; /* a doubtful book is wanted in any format */
+    bool allows_doubt; /* a doubtful book, or a body that does not fit, is wanted in any format */
     bool assumes_zone; /* see PARAMETERS_ZONE_WARNING */
     unsigned decimals;
     char columns[EXPORT_COLUMNS_BYTES];

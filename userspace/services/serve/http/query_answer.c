@@ -10,7 +10,8 @@
  *
  * Only events as JSON can say that rows are missing, so any other answer that could not be
  * completed ends with a reset, which HTTP clients report as an error. A hole in the log (tiers.h)
- * is named in the member "lost", and in a header if the first slice has met it.
+ * is named in the member "lost", and in a header if the first slice has met it. CSV and NDJSON also
+ * end with a reset if the warning "misfits" comes too late for the headers.
  */
 #include "serve/http/query_answer.h"
 
@@ -52,6 +53,7 @@ struct query_stream {
     char doubt[256];                         /* why the answer's book is doubtful, or "" */
     uint64_t lag_ns;                         /* of this node, before the query began */
     bool begun;
+    bool has_told_misfits;  /* in a header */
     bool missed_read_point; /* the node could not meet the request's barrier or max-lag-s */
 };
 
@@ -387,6 +389,7 @@ static bool begin(struct query_stream *q, struct http_connection *c)
     http_add_header(c, "Sluice-Cut", cutting_bounds(q));
     live_query_check_after(&q->query, &q->source->log);
     add_warning_headers(q, c);
+    q->has_told_misfits = q->query.end.has_misfits;
     http_put_head(c, media_type(q->query.is_get ? FORMAT_JSON : q->output.format),
                   q->query.end.gaps);
     if (q->output.format == FORMAT_JSON)
@@ -434,6 +437,13 @@ static void put_periods(const struct unreplaced_periods *all, struct http_connec
         http_put(c, "]", 1);
 }
 
+/* JSON, Parquet and Arrow have the warning at their end. */
+static bool would_hide_misfits(const struct query_stream *q)
+{
+    return q->query.end.has_misfits && !q->has_told_misfits && !q->output.allows_doubt &&
+           (q->output.format == FORMAT_CSV || q->output.format == FORMAT_NDJSON);
+}
+
 static void finish(struct query_stream *q, struct http_connection *c)
 {
     const sluice_v1_QueryRequest *r = &q->query.request;
@@ -444,7 +454,7 @@ static void finish(struct query_stream *q, struct http_connection *c)
     const struct tiers_hole *hole = q->query.hole;
 
     if (q->output.format != FORMAT_JSON || (!is_complete(q) && !market_can_continue(r))) {
-        if (is_complete(q))
+        if (is_complete(q) && !would_hide_misfits(q))
             http_end(c);
         else
             http_abort(c);
