@@ -18,6 +18,7 @@ from decimal import Decimal
 from typing import Any
 
 import pytest
+from google.protobuf import json_format
 from google.protobuf.descriptor import FieldDescriptor as Field
 
 import arrow_reader
@@ -223,6 +224,20 @@ def test_a_whole_event_has_its_message_beside_the_body(desk: Desk) -> None:
     expect(b' {"account":"ACC1",' in desk.node.cli("get", row["ingestionId"]).stdout, "the line of an event")
     expect_equal(query(desk.node, "--dir", desk.node.data, "--where", '{"execution.qty": [101]}')[0]["type"],
                  "execution", "a directory has the schema")
+
+
+def test_googles_library_reads_the_json_of_tail_and_get(desk: Desk) -> None:
+    """It refuses unknown members, so these commands cannot print the message beside the body."""
+    line = desk.node.cli("tail", "--from", "first", "--count", "1", "--json").stdout
+    first = json_format.Parse(line, ev.Event())
+    expect_equal(first.custom.body, desk.bodies[0], "tail")
+    expect_equal(json_format.Parse(desk.node.cli("get", first.enrichment.ingestion_id, "--json").stdout, ev.Event()),
+                 first, "get")
+    with pytest.raises(json_format.ParseError):
+        json_format.ParseDict({**json.loads(line), "execution": {"qty": 100}}, ev.Event())
+    url = "http://127.0.0.1:%d/subscribe?format=ndjson&from=first" % desk.port
+    with urllib.request.urlopen(url) as response:
+        expect_equal(json.loads(response.readline())["execution"]["qty"], 100, "a subscription over HTTP has it")
 
 
 def test_no_byte_of_an_older_body_is_lost(desk: Desk) -> None:
