@@ -1,11 +1,13 @@
 """test_packed_keys.py - nodes without a bucket give up the dedupe runs of their packs, and still know every event."""
 import glob
+import json
 import os
 import time
+import urllib.request
 
 from releases import earlier, needs_releases
 from sluice_cluster import Cluster
-from sluice_node import BIN, WORK, Node, expect_equal, only_reason, places, stored, trade, wait_until
+from sluice_node import BIN, WORK, Node, expect_equal, free_port, only_reason, places, stored, trade, wait_until
 
 SOON = {"log__segment_bytes": "4MiB", "log__pack_after_s": 0, "log__pack_padded_after_s": 0,
         "dedupe__memory_bytes_max": "16MiB"}
@@ -66,6 +68,29 @@ def test_one_node() -> None:
         restored.cli("log", "prune", "--before", str(answers[17][0][0]), "--yes")
         expect_equal(stored(restored.port, batch(0)).accepted, BATCH, "pruned events")
         expect_equal(places(stored(restored.port, batch(17)), BATCH), answers[17], "the first events that are left")
+
+
+def test_a_repeated_id() -> None:
+    """get gives the event with the earliest timestamp, whether the other one is in memory, in a run or in a pack"""
+    port = free_port()
+    with Node("repeated", http__listen="127.0.0.1:%d" % port, **SOON) as node:
+        def expect_earliest() -> None:
+            for ident, symbol in ("5", "SYM5"), ("6", "SYM46"):
+                expect_equal(node.json("get", "--source", "packed", ident)["symbol"], symbol, "sluice get " + ident)
+                with urllib.request.urlopen("http://127.0.0.1:%d/events/packed/%s" % (port, ident)) as answer:
+                    expect_equal(json.load(answer)["symbol"], symbol, "GET of " + ident)
+
+        fill(node)
+        gives_up_runs(node)
+        node.stop()
+        node.start()  # the table now has only the keys of the runs
+        again = [trade("packed", b"5", 45, when=BEGUN_NS + 10**9), trade("packed", b"6", 46, when=BEGUN_NS - 10**9)]
+        expect_equal(stored(node.port, again).accepted, 2, "the ids with other timestamps")
+        expect_earliest()
+        for number in range(BATCHES, 2 * BATCHES):
+            stored(node.port, batch(number))
+        gives_up_runs(node)
+        expect_earliest()
 
 
 def test_cluster() -> None:

@@ -100,6 +100,39 @@ static void a_get_finds_a_packed_event_without_its_time(void **state)
     }
 }
 
+/* The id comes six more times, in three segments. */
+static void a_get_finds_the_earliest_event_of_a_repeated_id(void **state)
+{
+    static const uint64_t after_ns[] = { 5, 4, 2, 3, 1, 6 };
+    struct dedupe_question q = { .max_ns = UINT64_MAX, .first = last + 1 };
+    struct entry again[6], found;
+    uint8_t bytes[SAMPLE_BYTES_MAX];
+    struct event_log l;
+
+    event_log_open(&l, log_dir, 2u << 20);
+    for (unsigned i = 0; i < 6; i++) {
+        const struct sample s = { .type = 1, .n = 7, .time_ns = SAMPLE_TIME_NS + after_ns[i] };
+
+        again[i] = archive_rig_add(&l, bytes, sample_event(bytes, sizeof bytes, &s));
+        event_log_flush(&l);
+        if (i == 0 || i == 3 || i == 5)
+            event_log_seal(&l);
+    }
+    event_log_add(&l, &(struct event_log_event){ 1, "s", "i", "X", SAMPLE_TIME_NS, 1, 1, 0, 0 });
+    event_log_flush(&l);
+    event_log_close(&l);
+    archive_rig_pack(log_dir, 1, entry_index(&again[5]) + 1, SEALED_PACKED);
+    assert_int_equal(archived_open(&archived, log_dir, PACK_RIG_KEY, true), 0);
+    q.key = event[7].key;
+    for (unsigned i = 0; i < 6; i++) {
+        q.last = entry_index(&again[i]);
+        assert_int_equal(archived_find_earliest(archived, q, &found), 1);
+        assert_memory_equal(&found, &again[i == 3 || i == 5 ? i - 1 : i], sizeof found);
+    }
+    q.max_ns = SAMPLE_TIME_NS;
+    assert_int_equal(archived_find_earliest(archived, q, &found), 0);
+}
+
 static void the_newest_runs_stay_although_they_are_packed(void **state)
 {
     struct entry later = event[EVENTS - TABLE / 2];
@@ -334,6 +367,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         PACKED_TEST(packed_keys_leave_the_runs_and_are_still_known),
         PACKED_TEST(a_get_finds_a_packed_event_without_its_time),
+        PACKED_TEST(a_get_finds_the_earliest_event_of_a_repeated_id),
         PACKED_TEST(the_newest_runs_stay_although_they_are_packed),
         PACKED_TEST(the_runs_stay_from_a_pack_without_a_filter_on),
         PACKED_TEST(a_start_without_runs_keeps_only_the_newest_of_those_it_writes),

@@ -46,6 +46,8 @@ struct archived {
     struct sealed_pack open; /* the last segment with a hit */
     uint64_t open_next;      /* from this record on, it may differ from the log */
     uint64_t found_at;       /* an event that is sent again is often followed by its neighbour */
+    uint64_t searched_from;  /* the first record of the segment that was searched last */
+    bool is_oldest_first;    /* the order in which the segments are searched */
     uint64_t unreadable;     /* the last record that this search had to leave out; 0: none */
     struct neighbours neighbours;
     struct sealed_kept stripe;
@@ -444,7 +446,6 @@ static int find_in_segment(struct archived *a, const struct span *s,
     return e;
 }
 
-/* Searches the newest segments first. */
 static int find_in_tree(struct archived *a, const struct spans *s, size_t node, size_t from,
                         size_t to, const struct dedupe_question *q, struct entry *ret)
 {
@@ -456,11 +457,16 @@ static int find_in_tree(struct archived *a, const struct spans *s, size_t node, 
                            to - from == 1 ? s->at[from].times : s->tree[node]))
         return 0;
     if (to - from > 1) {
-        e = find_in_tree(a, s, 2 * node + 1, (from + to) / 2, to, q, ret);
-        return e != 0 ? e : find_in_tree(a, s, 2 * node, from, (from + to) / 2, q, ret);
+        const size_t bound[] = { from, (from + to) / 2, to };
+        const size_t one = a->is_oldest_first ? 0 : 1, other = 1 - one;
+
+        return find_in_tree(a, s, 2 * node + one, bound[one], bound[one + 1], q, ret)
+                   ?: find_in_tree(a, s, 2 * node + other, bound[other], bound[other + 1], q, ret);
     }
-    if (!sealed_is_stub(&s->at[from].segment))
+    if (!sealed_is_stub(&s->at[from].segment)) {
+        a->searched_from = s->at[from].segment.first;
         return find_in_segment(a, &s->at[from], q, ret);
+    }
     e = open_stub(&stub, a->dir, &s->at[from]);
     if (e < 0)
         return e;
@@ -500,4 +506,22 @@ int archived_find(struct archived *a, const struct dedupe_question *q, struct en
         e = find(a, true, q, ret);
     a->is_short = q->begins != 0 && q->begins < a->listed_from;
     return e == -ENOENT || (e == 0 && a->is_short) ? -EAGAIN : e;
+}
+
+/* Each hit narrows the times of the question. The oldest segment with the key usually has the
+ * earliest event, so the times of the later ones then spare their filters. */
+int archived_find_earliest(struct archived *a, struct dedupe_question q, struct entry *ret)
+{
+    bool is_found = false;
+    int e;
+
+    assert(a->waits); /* so each hit comes from a search, and none from the neighbours */
+    a->is_oldest_first = true;
+    while ((e = archived_find(a, &q, ret)) == 1 && ret->timestamp_ns > q.min_ns) {
+        is_found = true;
+        q.max_ns = ret->timestamp_ns - 1;
+        q.first = MAX(q.first, a->searched_from);
+    }
+    a->is_oldest_first = false;
+    return e != 0 ? e : is_found;
 }

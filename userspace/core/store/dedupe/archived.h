@@ -30,9 +30,11 @@ int archived_open(struct archived **ret, const char *dir, const uint8_t hash_key
 void archived_rest(struct archived *a);
 void archived_close(struct archived *a); /* safe on NULL */
 
-/* Returns 1 and the event, 0, or a negative errno. Without `waits`, as
- * dedupe_config.find_archived. */
+/* Returns 1 and an event of the newest segment that has one, 0, or a negative errno. Without
+ * `waits`, as dedupe_config.find_archived. */
 int archived_find(struct archived *a, const struct dedupe_question *q, struct entry *ret);
+/* The same for the event with the earliest timestamp. It needs `waits`. */
+int archived_find_earliest(struct archived *a, struct dedupe_question q, struct entry *ret);
 
 /* After a search with `waits` that has found nothing: a hole (tiers.h) whose filter may have the
  * key, or NULL. It is this thread's, and the call forgets it. So a caller who cannot know whether a

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/alloc.h"
@@ -738,9 +739,11 @@ int store_find(struct store *s, struct store_find *f)
         f->timestamp_ns = stored.timestamp_ns;
         f->found = true;
     }
-    return f->found                                                     ? 1
-           : f->archive.last > 0 && f->archive.first <= f->archive.last ? -EINPROGRESS
-                                                                        : 0;
+    if (f->found) { /* only an earlier event in a local pack would take its place */
+        f->archive.first = MAX(f->archive.first, s->base_index + 1);
+        f->archive.max_ns = f->timestamp_ns - (f->timestamp_ns > 0);
+    }
+    return f->archive.last > 0 && f->archive.first <= f->archive.last ? -EINPROGRESS : f->found;
 }
 
 uint64_t store_base_index(const struct store *s) { return s->base_index; }
@@ -748,6 +751,8 @@ uint64_t store_base_index(const struct store *s) { return s->base_index; }
 /* A search that was open while the index closed may describe records that were cut. */
 int store_find_archived(struct store *s, struct store_find *f)
 {
+    const uint64_t base = s->base_index;
+    struct dedupe_question local = f->archive, cold = f->archive;
     struct archived *a;
     struct entry found;
     uint64_t closes;
@@ -760,7 +765,11 @@ int store_find_archived(struct store *s, struct store_find *f)
     pthread_rwlock_unlock(&s->lock);
     if (r < 0)
         return r;
-    r = archived_find(a, &f->archive, &found);
+    local.first = MAX(local.first, base + 1);
+    cold.last = MIN(cold.last, base);
+    r = archived_find_earliest(a, local, &found);
+    if (r == 0 && !f->found && cold.first <= cold.last)
+        r = archived_find(a, &cold, &found);
     archived_rest(a);
     pthread_rwlock_rdlock(&s->lock);
     if (closes == s->closes)
@@ -769,7 +778,7 @@ int store_find_archived(struct store *s, struct store_find *f)
     archived_close(a);
     if (r > 0)
         f->place = (struct dedupe_place){ entry_index(&found), entry_slot(&found) };
-    return r;
+    return r != 0 ? r : f->found;
 }
 
 void store_stats(struct store *s, struct dedupe_stats *ret)

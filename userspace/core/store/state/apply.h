@@ -93,9 +93,10 @@ const struct cluster_loads *store_loads(const struct store *s);
 
 /* Finds an event by source and id: store_find_recent() in memory, on the cluster thread; then
  * store_find() in the files, on any other thread. If there are several such events, the one with
- * the earliest timestamp counts. store_find() returns 1 and f->place, 0 when no such event was
- * accepted, or a negative errno. -EINPROGRESS: only the archive may have one. Then
- * store_find_archived() returns the same, on a thread that may wait for the bucket. */
+ * the earliest timestamp counts, but an archived one only if the node has none. store_find()
+ * returns 1 and f->place, 0 when no such event was accepted, or a negative errno. -EINPROGRESS:
+ * packs or the archive have to be searched. Then store_find_archived() returns the same, on a
+ * thread that may wait for the bucket. */
 struct store_find {
     struct key128 key;
     bool found;

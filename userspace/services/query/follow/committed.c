@@ -299,7 +299,7 @@ int committed_find(struct cluster *cluster, struct store *store, const char *sou
         struct dedupe_question *q = &f.result.archive;
 
         q->first = q->first > archived_from ? q->first : archived_from;
-        e = q->first <= q->last ? store_find_archived(store, &f.result) : 0;
+        e = q->first <= q->last ? store_find_archived(store, &f.result) : f.result.found;
     }
     if (e < 0)
         return e;

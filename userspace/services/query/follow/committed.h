@@ -58,7 +58,7 @@ void committed_expiry(const struct committed *c, struct expiry *ret);
 uint64_t committed_first(const struct committed *c);
 
 /* Finds an event by its source and id, as record_source.find(). Any thread. */
-/* If only the archive may have the event, this searches it from the index archived_from on, and may
+/* If packs or the archive must be searched, this does so from the index archived_from on, and may
  * wait for the bucket. With archived_from 0, it returns -EINPROGRESS then. */
 int committed_find(struct cluster *cluster, struct store *store, const char *source, const void *id,
                    size_t id_bytes, uint64_t archived_from, struct ingestion_id *ret);

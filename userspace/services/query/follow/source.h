@@ -67,10 +67,10 @@ struct record_source {
     /* Retention has given up the records below this one. Never waits; any thread. */
     uint64_t (*kept)(void *arg);
     /* Finds the event (source, id), without its epoch. Returns 0, -ENOENT, or another negative
-     * errno. -EINPROGRESS: only the archive may have it. Any thread. */
+     * errno. -EINPROGRESS: packs must be searched. Any thread. */
     int (*find)(void *arg, const char *source, const void *id, size_t id_bytes,
                 struct ingestion_id *ret);
-    /* The same with the archive, so it may wait for the bucket. */
+    /* The same with packs and the archive, so it may wait for the bucket. */
     int (*find_archived)(void *arg, const char *source, const void *id, size_t id_bytes,
                          struct ingestion_id *ret);
     /* The records up to this one are not on the node. Never waits; any thread. */
