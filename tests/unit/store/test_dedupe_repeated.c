@@ -145,6 +145,25 @@ static void open_with_wide_merges(struct rig *g)
     dedupe_rig_open(g);
 }
 
+static uint64_t all_have_filters(void *arg, uint64_t after, uint64_t to) { return to; }
+
+/* No event comes again with its old timestamp. */
+static int is_in_no_pack(void *arg, const struct dedupe_question *q, struct entry *ret)
+{
+    return 0;
+}
+
+static void open_with_packs(struct rig *g)
+{
+    dedupe_rig_make(g);
+    told.n = 0;
+    g->config.table_keys_max = 400;
+    g->config.repeated = on_repeated;
+    g->config.find_archived = is_in_no_pack;
+    g->config.filtered_to = all_have_filters;
+    dedupe_rig_open(g);
+}
+
 /* The two are in runs that are never merged. */
 static void it_is_found_between_the_largest_runs_too(void **state)
 {
@@ -209,6 +228,8 @@ static void each_pair_counts_once(void **state)
     count_pairs(&g);
     open_with_wide_merges(&g);
     count_pairs(&g);
+    open_with_packs(&g);
+    count_pairs(&g);
 }
 
 /* New events in whole runs. */
@@ -239,6 +260,30 @@ static void a_short_retention_does_not_hide_it(void **state)
     }
     assert_int_equal(told.n, ROUNDS);
     assert_int_equal(dedupe_rig_stats(&g).written_bytes, dedupe_rig_stats(&g).written_first_bytes);
+    dedupe_rig_fini(&g);
+}
+
+/* Each event is packed 40 runs later. Its id comes again after 28, and no run is ever full. */
+static void packing_does_not_hide_an_earlier_repeat(void **state)
+{
+    enum { ROUNDS = 20 };
+    struct rig g;
+
+    (void)state;
+    open_with_packs(&g);
+    fill_runs(&g, 40);
+    for (unsigned round = 0; round < ROUNDS + 4; round++) {
+        const struct key128 key = g.log[g.count - 28 * g.d->flush_keys].key;
+
+        if (round < ROUNDS)
+            assert_int_equal(dedupe_rig_admit_at(&g, key, g.now_ns += 1000, 0), DEDUPE_NEW);
+        for (unsigned i = 0; i < 5; i++) {
+            fill_runs(&g, 1);
+            dedupe_packed(g.d, g.index - 40 * g.d->flush_keys);
+        }
+    }
+    assert_int_equal(told.n, ROUNDS);
+    assert_true(dedupe_rig_stats(&g).events < 60 * g.d->flush_keys);
     dedupe_rig_fini(&g);
 }
 
@@ -401,6 +446,7 @@ int main(void)
         cmocka_unit_test(it_is_found_between_the_largest_runs_too),
         cmocka_unit_test(each_pair_counts_once),
         cmocka_unit_test(a_short_retention_does_not_hide_it),
+        cmocka_unit_test(packing_does_not_hide_an_earlier_repeat),
         cmocka_unit_test(a_slow_node_finds_it_when_the_wait_ends_or_at_a_start),
         cmocka_unit_test(a_pass_holds_no_removed_run_and_ends_on_a_full_disk),
         cmocka_unit_test(the_work_for_an_event_does_not_grow_with_the_runs),

@@ -9,6 +9,9 @@
  * A short retention could remove runs while they still wait for a wide merge. So a pass also begins
  * once waiting runs that no pass has seen have half of all keys.
  *
+ * Packing may remove runs long before they are full. So on a node that packs, every run that does
+ * not wait counts like a full one.
+ *
  * A pass keeps no removed file open: its runs are not merged meanwhile, which would also count
  * their pairs twice, and it goes on without those that are forgotten.
  *
@@ -33,11 +36,13 @@ static uint32_t join_pick(const struct dedupe *d, const struct run_set *s)
     for (uint32_t i = 0; i < s->count; i++) {
         const struct run *r = s->run[i];
         const uint64_t keys = i > 0 && !r->joined ? r->info.count : 0;
+        const bool waits = now_ns < r->waits_until_ns;
+        const bool may_leave_unmerged = run_is_full(d, r) || (d->filtered_to != NULL && !waits);
 
         all += r->info.count;
         unseen += keys;
-        waiting += now_ns < r->waits_until_ns ? keys : 0;
-        if (run_is_full(d, r) ? unseen * JOIN_SHARE >= all : i < newest && waiting * 2 >= all)
+        waiting += waits ? keys : 0;
+        if (may_leave_unmerged ? unseen * JOIN_SHARE >= all : i < newest && waiting * 2 >= all)
             n = i + 1;
     }
     return n;
