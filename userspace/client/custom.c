@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/protobuf/wire.h"
 #include "proto/event.pb.h"
@@ -80,11 +81,14 @@ int sluice_send_custom(struct sluice_client *c, const char *type, const struct s
 {
     if (n == 0 || !type || c->reading)
         return -EINVAL;
+    const uint64_t begun_ns = clock_monotonic_ns();
     const int number = client_await_type(c, type, thread_is_self(&c->thread) ? 0 : timeout_ms);
     sluice_v1_TypeName named = { .type = (uint32_t)number };
 
     if (number < 0)
         return number;
+    if (timeout_ms > 0) /* the wait for room has what is left */
+        timeout_ms -= (int)MIN((clock_monotonic_ns() - begun_ns) / NS_PER_MS, (uint64_t)timeout_ms);
     snprintf(named.name, sizeof named.name, "%s", type);
     return events_send(c, &named, event, n, user, timeout_ms, ret_request);
 }

@@ -139,6 +139,16 @@ test('at the deadline, only an event that was sent may be stored', async (t) => 
   await assert.rejects(b, { name: 'UnavailableError', mayBeStored: false });
 });
 
+test('the deadline also ends the wait for the name of a type', async (t) => {
+  const { advance, peer, producer, send } = await start(t, { deadlineMs: 1000 });
+  const [a] = send('a');
+  const fill = producer.send({ type: 'custom', typeName: 'fill', source: 's', id: 'b', body: 'x' });
+  await accepts(peer, 'a');
+  await a; // the next connection gets no welcome
+  advance(1200);
+  await assert.rejects(fill, { name: 'UnavailableError', mayBeStored: false });
+});
+
 test('a silent node is pinged and then left, and the last valid token stays in use', async (t) => {
   const tokens = ['first', ''];
   const { advance, node, peer, send } = await start(t, { token: async () => tokens.shift() });

@@ -4,6 +4,7 @@ import contextlib
 import os
 import subprocess
 import sys
+import threading
 import time
 import traceback
 import types
@@ -99,6 +100,27 @@ def test_a_full_window_holds_the_caller(window, window_bytes, monkeypatch):
             producer.flush(0.01)
         assert not waiting.done()
     assert stored(f"w{window}") == [0, 1, 2]
+
+
+def test_the_timeout_limits_the_wait_for_the_name_of_a_type(monkeypatch):
+    may_answer, connect_now = threading.Event(), _network.Cluster.connect
+
+    def connect_later(*arguments, **more):
+        assert may_answer.wait(WAIT_S)
+        return connect_now(*arguments, **more)
+    fill = {"type": "fill", "id": 1, "time": NOW}
+    with connect() as own, own.producer(source="named") as producer:
+        node.set("type.fill", "100")
+        monkeypatch.setattr(_network.Cluster, "connect", connect_later)
+        for timeout in 0, 0.01:
+            with pytest.raises(sluice.WindowFullError, match="type"):
+                producer.put(fill, timeout)
+        may_answer.set()
+        producer.put(fill, WAIT_S)
+        producer.put(fill | {"type": "nothing"}, WAIT_S)
+        with pytest.raises(sluice.RefusedError, match="1 of 2 rows"):
+            producer.flush()
+    assert stored("named") == [1]
 
 
 def test_tasks_keep_their_order_and_cancelled_calls_are_bounded():

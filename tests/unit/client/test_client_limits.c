@@ -328,6 +328,43 @@ static void closing_wakes_a_caller_that_waits_for_room(void **state)
     assert_int_equal(reports.result[1].status, -ECANCELED);
 }
 
+static void *send_custom_within_a_minute(void *c)
+{
+    const struct sluice_custom event = { .source = "s", .id = "i", .timestamp_ns = 1 };
+
+    return (void *)(intptr_t)sluice_send_custom(c, "fill", &event, 1, NULL, 60000, NULL);
+}
+
+static void the_waits_for_a_type_and_for_room_share_one_timeout(void **state)
+{
+    const sluice_v1_Welcome welcome = { .protocol = 1,
+                                        .frame_bytes_max = FRAME_MAX,
+                                        .batch_events_max = 1000,
+                                        .types_count = 1,
+                                        .types = { { .type = 70, .name = "fill" } } };
+    const struct timespec patience = { .tv_sec = time(NULL) + PATIENCE_S };
+    struct sluice_options o = options_make();
+    pthread_t caller;
+    uint8_t buf[128];
+    void *rc;
+
+    time_hold();
+    o.requests_in_flight_max = 1;
+    o.connect_timeout_ms = o.receipt_timeout_ms = 600000;
+    struct sluice_client *c = client_open(&o);
+
+    assert_int_equal(batch_send(c, 0, 1, 0, NULL), 0);
+    server_accept(&server);
+    server_hello(&server);
+    assert_int_equal(pthread_create(&caller, NULL, send_custom_within_a_minute, c), 0);
+    waiters_wait(c);
+    time_pass(c, 60000);
+    server_write(&server, buf, frame_put_welcome(buf, sizeof(buf), &welcome));
+    assert_int_equal(pthread_timedjoin_np(caller, &rc, &patience), 0);
+    assert_int_equal((intptr_t)rc, -EAGAIN);
+    client_give_up(c);
+}
+
 static void a_callback_may_send_but_does_not_wait(void **state)
 {
     struct sluice_options o = options_make();
@@ -550,6 +587,7 @@ int main(void)
         TEST(closing_tells_what_has_no_receipt),
         TEST(a_caller_that_waits_gets_the_room_of_an_answered_request),
         TEST(closing_wakes_a_caller_that_waits_for_room),
+        TEST(the_waits_for_a_type_and_for_room_share_one_timeout),
         TEST(a_callback_may_send_but_does_not_wait),
         TEST(addresses_are_tried_in_turn),
         TEST(an_address_that_is_silent_leaves_time_for_the_next),

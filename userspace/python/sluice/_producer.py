@@ -27,7 +27,7 @@ from ._input import is_event
 from ._log import SENDER, log, say, say_if_swallowed
 from ._network import RETRY_S, WARN_EVERY_S, Cluster, Connection
 from ._progress import Progress
-from ._rows import Rules, chunk_of, encode_event, encode_in_loop
+from ._rows import Rules, chunk_of, encode_at_once, encode_event, encode_in_loop
 from ._send import Batch, Sender, span
 from ._send_async import TURN_ROWS, WINDOW_BYTES
 from ._shapes import Parts
@@ -54,6 +54,7 @@ class Outbox(Sender):
         self.lacks_epoch = False  # the last receipt had none, and no Welcome has come since
         self.queue_bytes = self.round_bytes = 0
         self.has_types = self.is_closed = False
+        self.wants_types = False  # a call with a timeout has met a new name, so the thread is to ask a node
         self.is_inherited = False  # this is a forked child's copy
         self.error: BaseException | None = None  # why the producer has stopped permanently
         self.logged_at: dict[str, float] = {}  # by the reason of a refusal
@@ -94,6 +95,22 @@ class Outbox(Sender):
                 self.queue.clear()
                 self.check_open()
             return self.started + len(self.queue) - 1
+
+    def add_before(self, event: Given, until: float) -> int:
+        """A caller could not give up its own question about a type, so it leaves that to the thread."""
+        while True:
+            try:
+                return encode_at_once(self.add, event, until - time.monotonic(), 1)
+            except BlockingIOError:
+                pass
+            with self.lock:
+                self.wants_types = True
+                self.changed.notify_all()
+                self.wait(lambda: not self.wants_types or self.is_closed, until - time.monotonic())
+                self.check_open()
+                if self.wants_types:
+                    raise WindowFullError("no node has yet answered the question about a type, so this event was "
+                                          "not taken")
 
     def wait_for_kill(self) -> None:
         with self.lock:
@@ -213,15 +230,25 @@ class Outbox(Sender):
                 if not self.lacks_epoch:
                     self.checked = self.settled
                 self.wake()
-                while not (self.queue or self.is_closed or self.needs_epoch()):
+                while not (self.queue or self.is_closed or self.needs_epoch() or self.wants_types):
                     self.changed.wait(1)  # a signal handler that flushes in the middle of add() uses up its wake-up
-                if not self.needs_epoch():
+                needs_epoch = self.needs_epoch()
+                if not needs_epoch and (self.is_closed or not self.wants_types):
                     events = self.queue.copy()
                     self.queue.clear()
                     self.started += len(events)
                     self.round_bytes, self.queue_bytes = self.queue_bytes, 0
                     return events
-            self.ask_epoch()
+            if needs_epoch:
+                self.ask_epoch()
+            else:
+                self.ask_types()
+
+    def ask_types(self) -> None:
+        if types := self.cluster.fresh_types(True):
+            self.rules.set_own_types(types)
+        with self.lock:
+            self.wants_types = False
 
     def needs_epoch(self) -> bool:
         return self.checked < min(self.flushed, self.settled)
@@ -273,14 +300,16 @@ class Producer:
     def put(self, event: Given, timeout: float | None = None) -> int:
         """Queues one event, and returns its row number. The caller may change the dict afterwards.
 
-        The call waits only while the window is full, and raises WindowFullError after `timeout` seconds of that.
+        The call waits while the window is full, and for a type that is new to the producer. It raises WindowFullError
+        after `timeout` seconds.
         An invalid or refused event is logged, and makes the next `flush` or `close` raise RefusedError.
         """
+        until = None if timeout is None else time.monotonic() + timeout
         try:
             if not self._outbox.has_types:
                 self._outbox.wait(self._has_types, timeout)
                 self._check_start()
-            return self._outbox.add(event, timeout, 1)
+            return self._outbox.add(event, None, 1) if until is None else self._outbox.add_before(event, until)
         except Error as e:
             say_if_swallowed(e)
             raise

@@ -217,15 +217,21 @@ class Rules:
         return out
 
 
-async def encode_in_loop(encoder: Callable[..., T], *arguments: Any) -> T:
-    """Calls a function that encodes rows. If that has to ask a node for a type, it is called again in a thread."""
+def encode_at_once(encoder: Callable[..., T], *arguments: Any) -> T:
+    """Calls a function that encodes rows. Raises BlockingIOError if that would have to ask a node for a type."""
     token = MAY_WAIT.set(False)
     try:
         return encoder(*arguments)
-    except BlockingIOError:
-        pass
     finally:
         MAY_WAIT.reset(token)
+
+
+async def encode_in_loop(encoder: Callable[..., T], *arguments: Any) -> T:
+    """As encode_at_once(), but a function that has to ask is called again in a thread."""
+    try:
+        return encode_at_once(encoder, *arguments)
+    except BlockingIOError:
+        pass
     return await asyncio.to_thread(encoder, *arguments)
 
 

@@ -84,6 +84,16 @@ final class FakeNode implements AutoCloseable {
         write(ServerFrame.newBuilder().setWelcome(WELCOME));
     }
 
+    /** Welcomes a further connection with this type, and waits until the client has closed that one. */
+    void tellTypes(WireProto.TypeName.Builder type) throws IOException {
+        try (Socket other = listener.accept()) {
+            assertTrue(ClientFrame.parseDelimitedFrom(other.getInputStream()).hasHello());
+            ServerFrame.newBuilder().setWelcome(WELCOME.toBuilder().addTypes(type)).build()
+                .writeDelimitedTo(other.getOutputStream());
+            other.getInputStream().readAllBytes();
+        }
+    }
+
     /** Returns the next frame that is not a ping, or null at the end of the connection. */
     ClientFrame read() throws IOException {
         ClientFrame frame = ClientFrame.parseDelimitedFrom(socket.getInputStream());

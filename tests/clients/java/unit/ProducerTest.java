@@ -24,6 +24,7 @@ import sluice.client.errors.RefusedException;
 import sluice.client.errors.WindowFullException;
 import sluice.client.internal.EventProto;
 import sluice.client.internal.WireProto.Reason;
+import sluice.client.internal.WireProto.TypeName;
 
 /** The producer's threads, against a scripted node. */
 class ProducerTest {
@@ -50,6 +51,18 @@ class ProducerTest {
             assertFalse(first.getEvents(0).getId().isEmpty());
             node.accept();
             assertEquals(first, node.respond(Reason.DUPLICATE));
+        }
+    }
+
+    @Test
+    void maxBlockLimitsTheWaitForTheNameOfAType() throws Exception {
+        CustomEvent fill = CustomEvent.builder("fill", "oms", "").id("1").build();
+        try (SluiceProducer producer = connect(SluiceProducer.builder().maxBlock(Duration.ofMillis(10)))) {
+            assertThrows(WindowFullException.class, () -> producer.send(fill)); // the node does not answer
+            assertThrows(WindowFullException.class, () -> producer.send(fill));
+            node.tellTypes(TypeName.newBuilder().setType(70).setName("fill"));
+            producer.send(fill);
+            assertEquals(70, node.respond(Reason.REASON_NONE).getEvents(0).getTypeValue());
         }
     }
 

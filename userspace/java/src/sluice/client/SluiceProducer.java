@@ -70,7 +70,7 @@ public final class SluiceProducer implements AutoCloseable {
      * the name of a type that is new to the producer, the call also waits until a node has been asked.
      *
      * @return the future of the receipt, which can fail with a {@link SluiceException}
-     * @throws WindowFullException if {@link Builder#maxBlock} or an interrupt ends the wait; the thread then stays
+     * @throws WindowFullException if {@link Builder#maxBlock} or an interrupt ends either wait; the thread then stays
      *     interrupted
      * @throws ClosedException if the producer is closed
      * @throws DataException if the cluster has no type with the event's name
@@ -79,22 +79,23 @@ public final class SluiceProducer implements AutoCloseable {
     public CompletableFuture<Receipt> send(Event event) {
         if (event instanceof CustomEvent custom && custom.typeName != null) {
             String name = custom.typeName;
+            long begunAt = System.nanoTime();
             byte[] bytes = custom.message.toBuilder().setTypeValue(typeNumber(name)).build().toByteArray();
-            return enqueue(bytes, () -> types.find(name));
+            return enqueue(bytes, () -> types.find(name), maxBlockNs - (System.nanoTime() - begunAt));
         }
-        return enqueue(event.toByteArray(), null);
+        return enqueue(event.toByteArray(), null, maxBlockNs);
     }
 
     /** Like {@link #send(Event)}, for a serialized {@code sluice.v1.Event}. Adds a random id if the event has none. */
     public CompletableFuture<Receipt> send(byte[] event) {
-        return enqueue(EventBytes.withId(event), null);
+        return enqueue(EventBytes.withId(event), null, maxBlockNs);
     }
 
-    private Pending enqueue(byte[] bytes, IntSupplier typeNumber) {
+    private Pending enqueue(byte[] bytes, IntSupplier typeNumber, long timeoutNs) {
         Pending event = new Pending(bytes, callbacks);
         event.typeNumber = typeNumber;
         try {
-            outbox.add(event, maxBlockNs, isCallback());
+            outbox.add(event, timeoutNs, isCallback());
             return event;
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
@@ -106,10 +107,10 @@ public final class SluiceProducer implements AutoCloseable {
 
     private int typeNumber(String name) {
         try {
-            return types.number(name);
+            return types.number(name, isCallback() ? 0 : maxBlockNs);
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
-            throw new UnavailableException("the thread was interrupted while it asked for the type " + name, false);
+            throw new WindowFullException("the thread was interrupted while it waited for the type " + name);
         } catch (SluiceException e) {
             throw noted(e);
         }
@@ -233,7 +234,7 @@ public final class SluiceProducer implements AutoCloseable {
             return this;
         }
 
-        /** Limits how long {@code send} waits for room in the window. By default, there is no limit. */
+        /** Limits how long {@code send} waits for room and for a type's name. By default, there is no limit. */
         public Builder maxBlock(Duration value) {
             maxBlockNs = Options.nanos("maxBlock", value);
             return this;
