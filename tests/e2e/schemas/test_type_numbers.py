@@ -1,12 +1,19 @@
 """test_type_numbers.py - an event keeps its type's name where that type has another number."""
+import contextlib
 import json
+import os
 import time
+from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
+import pytest
+
+import sluice
 from rule_rig import lines, put, reaches
 from schema_rig import Proto, event
 from sluice_cluster import Cluster
-from sluice_node import Node, stored, trade
+from sluice_node import WORK, Node, stored, trade, wait_until
 
 FIRM = Proto("""syntax = "proto3";
 message fill { string account = 1; }
@@ -43,6 +50,73 @@ def test_replay() -> None:
         assert types(there) == [("f", "fill"), ("n", "news"), ("t", "trade")]
         here.cli(*replay, "--dir", here.data, "--type", "fill", "--new-ids")
         assert [e["fill"] for e in lines(there, "query", "--type", "fill")] == 2 * [{"account": "A"}]
+
+
+def fill_row(n: int) -> dict[str, Any]:
+    return {"type": "fill", "source": "oms", "time": NOW + n, "body": BODY}
+
+
+def test_a_second_pass_of_send_computes_the_same_ids() -> None:
+    """a restore takes the type's name away in the middle of the call, which then sends all its rows again"""
+    lost = Node("lost")
+    restored = Node("restored", port=lost.port)
+    backup = os.path.join(WORK, "backup")
+    with contextlib.ExitStack() as nodes, sluice.Client("127.0.0.1:%d" % lost.port) as client:
+        class Rows:
+            passes = 0
+
+            def __iter__(self) -> Iterator[dict[str, Any]]:
+                self.passes += 1
+                yield fill_row(1)
+                if self.passes == 1:
+                    wait_until(lambda: types(lost), "the first row is stored")
+                    nodes.close()
+                    lost.cli("restore", "--from", backup, "--to", restored.data)
+                    register(nodes.enter_context(restored), "fill", 65)
+                yield fill_row(2)
+
+        nodes.enter_context(lost).cli("backup", backup)
+        register(lost, "fill", 64)
+        result = client.send(rows := Rows())
+        assert (rows.passes, result.accepted, result.duplicates) == (2, 1, 1)
+        assert [name for _, name in types(restored)] == ["fill", "fill"]
+
+
+def test_a_queued_row_gets_the_id_of_the_new_number() -> None:
+    with Node("queued") as node, sluice.Client("127.0.0.1:%d" % node.port) as client:
+        node.set("type.fill", "64")
+        with client.producer() as producer:
+            node.set("type.fill", "")
+            node.set("type.fill", "65")
+            node.stop()
+            producer.put(trade("oms", b"t"))
+            wait_until(lambda: producer._outbox.started, "the producer is busy with the trade")
+            producer.put(fill_row(1))
+            node.start()
+        assert client.send(fill_row(1)).duplicates == 1
+
+
+def test_a_load_whose_rows_were_copied_under_another_number_is_refused(tmp_path: Path) -> None:
+    old_ns = NOW - 3600 * 10**9
+    rows = [{"type": "fill", "source": "python", "time": old_ns + n, "body": b"%d" % n} for n in range(3)]
+    table = tmp_path / "fills.csv"
+    table.write_text("type,source,timestamp,body\n" + "".join(f"fill,file,{old_ns + n},x{n}\n" for n in range(3)))
+    with Node("loaded") as here, Node("copy") as there:
+        def load(node: Node, *more: str, code: int = 0) -> bytes:
+            return node.cli("send", str(table), "--address", "127.0.0.1:%d" % node.port, *more, code=code).stderr
+
+        here.set("type.fill", "64")
+        there.set("type.fill", "65")
+        there.set("skew.past_ms", "7200000")
+        load(here)
+        with sluice.Client("127.0.0.1:%d" % here.port) as client:
+            client.send(rows, history=True)
+        here.cli("replay", "--target", "tcp://127.0.0.1:%d" % there.port)
+        assert b"would count twice" in load(there, code=4)
+        with sluice.Client("127.0.0.1:%d" % there.port) as client, pytest.raises(sluice.DataError, match="twice"):
+            client.send(rows, history=True)
+        load(there, "--replace")
+        assert len(types(there)) == 6
 
 
 def test_a_rule() -> None:

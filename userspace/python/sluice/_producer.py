@@ -47,6 +47,7 @@ class Outbox(Sender):
     def __init__(self, cluster: Cluster, rules: Rules, history: bool, durability: int, window: int) -> None:
         super().__init__(cluster, None, history, durability, Progress("", False))
         self.rules, self.sources, self.window = rules, rules.sources, window
+        rules.repeats_rows = False
         self.make_locks()
         self.queue: list[Parts | str] = []
         self.started = self.settled = 0  # the events that have left the queue, and those of the finished rounds

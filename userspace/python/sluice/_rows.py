@@ -105,6 +105,7 @@ class Rules:
     id_suffix: bytes = b""  # of the generation
     hidden: HiddenBars | None = None
     skips_placeholders: bool = True
+    repeats_rows: bool = True  # after a rollback, as `send` does
     fresh_types: Callable[[bool], Mapping[str, int]] = lambda may_wait: {}  # as Cluster.fresh_types()
 
     def __post_init__(self) -> None:
@@ -118,7 +119,13 @@ class Rules:
         self.rewind()
 
     def set_own_types(self, types: Mapping[str, int]) -> None:
-        self.own_types, self.encoders = types, {}
+        """A computed id includes the type's number. So a call that may repeat its rows keeps the first numbers."""
+        self.own_types, self.encoders = {**types, **self.own_types} if self.repeats_rows else types, {}
+
+    def current_head(self, head: Named) -> Named:
+        """A row may have waited in a producer's queue while its type got another number, which has one byte."""
+        number = self.own_types.get(head.type_name, head[1])
+        return head if number == head[1] else with_name(pb.number(1, number) + head[2:], head.type_name)
 
     def is_own_type(self, name: str) -> bool:
         """Asks a node about a name that is new, because the type may have been named after the connect."""
@@ -522,6 +529,8 @@ def chunk_of(events: Iterable[Parts | str], first_row: int, rules: Rules) -> Chu
             invalid.append(refusal_of(number, event))
             continue
         head, ident, rest, apart = event
+        if type(head) is Named:
+            head = rules.current_head(head)
         ident = (ident or rules.ids([head + rest])[0].encode()) + rules.id_suffix
         data = b"".join((head, b"\x1a", pb.varint(len(ident)), ident, rest, apart))
         rows.append(number)
