@@ -37,7 +37,7 @@
 #define PRICES     60u
 #define LEVELS     24u
 
-enum { TRADE = 1, QUOTE, BOOK };
+enum { TRADE = 1, QUOTE, BOOK, OWN = 70 }; /* OWN and the next number are the users' types */
 enum { BOTH, BID, ASK };
 
 struct known {
@@ -144,7 +144,7 @@ static void add(struct known k)
         to = wire_put_number(to, 1, k.sides != ASK ? price : 0);
         to = wire_put_number(to, 3, k.sides != BID ? price : 0);
         to = wire_put_number(wire_put_number(to, 5, m.n % 3), 10, k.sequence);
-    } else {
+    } else if (k.type == TRADE) {
         to = wire_put_number(wire_put_number(to, 1, 200), 7, k.sequence);
         to = put_name(put_name(put_name(to, 8, 't', k.trade_id), 12, 't', k.cancels), 13, 't',
                       k.corrects);
@@ -155,7 +155,8 @@ static void add(struct known k)
     to = wire_put_fixed64(put_name(to, 3, 'i', (unsigned)m.n + 1), 4, k.time_ns);
     to = put_name(to, 5, 'S', k.symbol);
     if (!k.has_no_prices)
-        to = put_bytes(to, 5 + k.type, detail, detail_bytes);
+        to = put_bytes(to, k.type >= OWN ? sluice_v1_Event_custom_tag : 5 + k.type, detail,
+                       detail_bytes);
     sprintf(symbol, "S%02u", k.symbol);
     if (below(60) == 0)
         event_log_flush(&m.log);
@@ -385,6 +386,51 @@ static void keep_since(unsigned type, uint64_t record_ns)
 {
     m.expiry.since_ns[type] = record_ns;
     m.expiry.since_ns_max = record_ns > m.expiry.since_ns_max ? record_ns : m.expiry.since_ns_max;
+}
+
+static const sluice_v1_QueryRequest all_latest = { .market = sluice_v1_QueryRequest_Market_LATEST };
+
+static void change_something(unsigned round, uint64_t *packed)
+{
+    static sluice_v1_QueryRequest r;
+
+    if (round % 10 == 5)
+        withdraw(round % 20 == 5 ? m.at[m.n / 2].index : 0, m.at[m.n - 1].index);
+    switch (below(8)) {
+    case 0:
+        keep_since(TRADE + below(2), below(3) == 0 ? 0 : m.at[below(m.n)].record_ns);
+        break;
+    case 1:
+        m.expiry.first = below(3) == 0 ? 0 : m.at[below(m.n)].index;
+        break;
+    case 2:
+        r = all_latest;
+        r.scan_max = 1 + below(1500);
+        ask(&r);
+        break;
+    case 3:
+        restart();
+        break;
+    case 4:
+        add((struct known){ QUOTE, 1 + below(SYMBOLS), 1, .time_ns = some_time() });
+        break;
+    default:
+        add_ticks(100 + below(300));
+        pack_all(SEALED_PLAIN);
+        if (round < 40 && below(3) == 0) { /* several segments in one pack */
+            struct sealed_list list;
+
+            assert_int_equal(sealed_list_read(&list, m.h->fd), 0);
+            if (list.tail.first > *packed)
+                archive_rig_pack(m.h->dir, *packed, list.tail.first - 1,
+                                 round < 20 ? SEALED_COLD : SEALED_PACKED);
+            *packed = list.tail.first;
+            sealed_list_fini(&list);
+            parts_look_again(m.parts);
+        }
+        if (below(3) > 0)
+            assert_int_equal(save(below(2)), 0);
+    }
 }
 
 static bool is_chosen(const struct known *k, const sluice_v1_QueryRequest *r, uint64_t from_ns)

@@ -35,7 +35,10 @@ static void expect_latest(const sluice_v1_QueryRequest *r)
 
         if (!is_chosen(k, r, r->from_ns))
             continue;
-        if (k->type == QUOTE && is_later(k, answer[k->symbol][1]))
+        if (r->types[0] >= OWN && k->type != r->types[0])
+            continue;
+        if (k->type == (r->types[0] >= OWN ? r->types[0] : QUOTE) &&
+            is_later(k, answer[k->symbol][1]))
             answer[k->symbol][1] = k;
         if (k->trade_id != 0 && !(is_amended && k[1].cancels) && is_later(k, trade[k->symbol])) {
             trade[k->symbol] = k;
@@ -208,51 +211,6 @@ static void a_quote_without_prices_does_not_replace_the_one_before(void **state)
 
 /* --- the saved table -------------------------------------------------------------------------- */
 
-static const sluice_v1_QueryRequest all_latest = { .market = sluice_v1_QueryRequest_Market_LATEST };
-
-static void change_something(unsigned round, uint64_t *packed)
-{
-    static sluice_v1_QueryRequest r;
-
-    if (round % 10 == 5)
-        withdraw(round % 20 == 5 ? m.at[m.n / 2].index : 0, m.at[m.n - 1].index);
-    switch (below(8)) {
-    case 0:
-        keep_since(TRADE + below(2), below(3) == 0 ? 0 : m.at[below(m.n)].record_ns);
-        break;
-    case 1:
-        m.expiry.first = below(3) == 0 ? 0 : m.at[below(m.n)].index;
-        break;
-    case 2:
-        r = all_latest;
-        r.scan_max = 1 + below(1500);
-        ask(&r);
-        break;
-    case 3:
-        restart();
-        break;
-    case 4:
-        add((struct known){ QUOTE, 1 + below(SYMBOLS), 1, .time_ns = some_time() });
-        break;
-    default:
-        add_ticks(100 + below(300));
-        pack_all(SEALED_PLAIN);
-        if (round < 40 && below(3) == 0) { /* several segments in one pack */
-            struct sealed_list list;
-
-            assert_int_equal(sealed_list_read(&list, m.h->fd), 0);
-            if (list.tail.first > *packed)
-                archive_rig_pack(m.h->dir, *packed, list.tail.first - 1,
-                                 round < 20 ? SEALED_COLD : SEALED_PACKED);
-            *packed = list.tail.first;
-            sealed_list_fini(&list);
-            parts_look_again(m.parts);
-        }
-        if (below(3) > 0)
-            assert_int_equal(save(below(2)), 0);
-    }
-}
-
 static void answers_are_the_same_with_and_without_the_file(void **state)
 {
     static sluice_v1_QueryRequest r;
@@ -273,6 +231,37 @@ static void answers_are_the_same_with_and_without_the_file(void **state)
             if (below(2) == 0)
                 expect_as_without(&all_latest);
         }
+    }
+}
+
+static void last_events_of_own_types_are_the_models_and_are_remembered(void **state)
+{
+    static sluice_v1_QueryRequest r,
+        plain = { .market = sluice_v1_QueryRequest_Market_LATEST, .types_count = 1 };
+    uint64_t packed = 1;
+
+    add_ticks(300);
+    for (unsigned round = 0; round < 60; round++) {
+        for (unsigned i = below(30); i > 0; i--)
+            add((struct known){ OWN + below(2), below(1 + below(SYMBOLS)), 1 + below(2),
+                                .time_ns = m.at[m.n - 1 - below(1 + below(300))].time_ns,
+                                .has_no_prices = below(5) == 0 });
+        if (below(6) == 0)
+            keep_since(OWN, below(3) == 0 ? 0 : m.at[below(m.n)].record_ns);
+        change_something(round, &packed);
+        choose(&r, sluice_v1_QueryRequest_Market_LATEST);
+        r.types[r.types_count++] = OWN + below(2);
+        expect_latest(&r);
+        plain.types[0] = OWN + below(2);
+        expect_latest(&plain);
+        expect_latest(&all_latest);
+    }
+    m.expiry.first = 0;
+    for (unsigned i = 0; i < 4; i++) {
+        plain.types[0] = OWN + i % 2;
+        expect_latest(&plain);
+        assert_true(m.given_n > 0);
+        assert_true(i < 2 || (m.scanned == 0 && m.cold == 0));
     }
 }
 
@@ -775,6 +764,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_book_takes_newer_changes_from_before_its_snapshot, begin,
                                         end),
         cmocka_unit_test_setup_teardown(answers_are_the_same_with_and_without_the_file, begin, end),
+        cmocka_unit_test_setup_teardown(last_events_of_own_types_are_the_models_and_are_remembered,
+                                        begin, end),
         cmocka_unit_test_setup_teardown(a_search_that_was_cut_short_goes_on, begin, end),
         cmocka_unit_test_setup_teardown(a_longer_retention_shows_last_events_again, begin, end),
         cmocka_unit_test_setup_teardown(after_a_start_old_segments_are_not_read, begin, end),

@@ -115,7 +115,7 @@ struct parts_memo {
     void *data;
     void (*free)(void *data);
 };
-enum parts_memo_kind { PARTS_MEMO_LATEST, PARTS_MEMO_BOOKS, PARTS_MEMOS };
+enum parts_memo_kind { PARTS_MEMO_LATEST, PARTS_MEMO_LATEST_OWN, PARTS_MEMO_BOOKS, PARTS_MEMOS };
 struct parts_memo *parts_memo(struct parts *p, enum parts_memo_kind kind);
 
 /* Some of the log, in its order. */

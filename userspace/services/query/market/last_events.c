@@ -50,7 +50,7 @@ void last_events_fini(struct last_events *t)
     free(t->symbol);
     free(t->wanted);
     free(t->edge);
-    *t = (struct last_events){ 0 };
+    *t = (struct last_events){ .own_type = t->own_type };
 }
 
 size_t last_events_bytes(const struct last_events *t)
@@ -92,14 +92,19 @@ int last_events_want(struct last_events *t, uint32_t number)
     return 0;
 }
 
-/* --- the covered records ---------------------------------------------------------------------- */
-
-static const uint8_t type_of[LAST_KINDS] = { sluice_v1_EventType_TRADE, sluice_v1_EventType_QUOTE };
-
-static bool is_asked(const struct query *q, enum last_kind kind)
+static uint8_t type_of(const struct last_events *t, enum last_kind kind)
 {
-    return q->types == 0 || memchr(q->type, type_of[kind], q->types) != NULL;
+    if (kind == LAST_QUOTE)
+        return sluice_v1_EventType_QUOTE;
+    return t->own_type ?: sluice_v1_EventType_TRADE;
 }
+
+bool last_events_are_asked(const struct last_events *t, const struct query *q, enum last_kind kind)
+{
+    return q->types == 0 || memchr(q->type, type_of(t, kind), q->types) != NULL;
+}
+
+/* --- the covered records ---------------------------------------------------------------------- */
 
 static size_t edges_up_to(const struct last_events *t, uint64_t index)
 {
@@ -212,7 +217,7 @@ int last_events_expire(struct last_events *t, struct parts *p, const struct quer
         return e;
     first = list.n > 0 ? first_of(q, list.at[0]) : UINT64_MAX;
     for (unsigned k = 0; k < LAST_KINDS; k++) {
-        x.since_ns[k] = q->expiry != NULL ? q->expiry->since_ns[type_of[k]] : 0;
+        x.since_ns[k] = q->expiry != NULL ? q->expiry->since_ns[type_of(t, k)] : 0;
         for (struct last_symbol *s = t->symbol; s != NULL && s < t->symbol + t->names.n; s++) {
             if (s->settled[k] != NULL && (x.since_ns[k] < t->since_ns[k] ||
                                           !holds(&s->settled[k]->mark, q, first, x.since_ns[k])))
@@ -267,7 +272,8 @@ int last_events_follow(struct last_events *t, const struct last_events *guide,
         for (unsigned k = 0; k < LAST_KINDS; k++) {
             const struct newest *l = &known->last[k];
 
-            if (!is_asked(q, k) || l->copy.out.index == 0 || l->copy.out.time_ns < q->from_ns)
+            if (!last_events_are_asked(t, q, k) || l->copy.out.index == 0 ||
+                l->copy.out.time_ns < q->from_ns)
                 continue;
             s->is_open[k] = !is_selected(q, l);
             t->has_open |= s->is_open[k];
@@ -346,7 +352,7 @@ static int add_goals(struct search *s, const struct opened *o, uint32_t row, uin
     return 0;
 }
 
-static int read_kinds(const struct opened *o, struct goals *goals)
+static int read_kinds(const struct last_events *t, const struct opened *o, struct goals *goals)
 {
     struct index_kind kind;
     int e = 0;
@@ -361,8 +367,8 @@ static int read_kinds(const struct opened *o, struct goals *goals)
         e = index_get_kind(o->index, i, &kind);
         if (e < 0)
             break;
-        if (kind.type == sluice_v1_EventType_TRADE || kind.type == sluice_v1_EventType_QUOTE) {
-            goals->kind_of[i] = kind.type == sluice_v1_EventType_TRADE ? LAST_TRADE : LAST_QUOTE;
+        if (kind.type == type_of(t, LAST_TRADE) || kind.type == type_of(t, LAST_QUOTE)) {
+            goals->kind_of[i] = kind.type == type_of(t, LAST_TRADE) ? LAST_TRADE : LAST_QUOTE;
             goals->has[goals->kind_of[i]] = true;
         }
     }
@@ -379,7 +385,7 @@ static bool goes_by_symbol(const struct last_events *t)
 static int find_goals(struct search *s, const struct opened *o, struct goals *goals)
 {
     struct last_events *t = s->table;
-    int e = read_kinds(o, goals);
+    int e = read_kinds(t, o, goals);
 
     if (e < 0 || (!goals->has[LAST_TRADE] && !goals->has[LAST_QUOTE]))
         return e;
@@ -417,7 +423,7 @@ static int offer_current(struct search *s, const struct goal *g)
     if (e <= 0)
         return e;
     index_fields_read(&fields, event.event, event.event_bytes);
-    if (fields.which == 0)
+    if (fields.which == 0 && s->table->own_type == 0)
         return 0;
     if (fields.amends && event.time_ns > s->table->symbol[g->number].amended_ns)
         s->table->symbol[g->number].amended_ns = event.time_ns;
@@ -492,7 +498,7 @@ static bool may_meet(const struct search *s, const struct goal *g, const struct 
     return part_overlaps(part, from_ns, g->to_ns);
 }
 
-/* Finds the minutes of each goal in the summary, and drops the goals that have none. */
+/* Finds the minutes of each goal in the part's counts, and drops the goals that have none. */
 static int narrow_goals(struct search *s, const struct opened *o, struct goals *goals)
 {
     const struct query *q = s->run.query;
@@ -547,8 +553,11 @@ static int search_part(struct search *s, struct part *part)
 
     if (e == 0)
         e = opened_error(&o, &s->run, find_goals(s, &o, &goals));
-    if (e == 0 && goals.n > 0)
-        e = part_has_frames(part) ? narrow_goals(s, &o, &goals) : walk_part(s, &o, &goals);
+    /* Many symbols may lack an own type, and a goal that cannot be met costs a whole list. */
+    if (e == 0 && (part_has_frames(part) || s->table->own_type != 0))
+        e = narrow_goals(s, &o, &goals);
+    if (e == 0 && goals.n > 0 && !part_has_frames(part))
+        e = walk_part(s, &o, &goals);
     opened_fini(&o);
     if (part_has_frames(part) && (e == -ENODATA || (e == 0 && goals.n > 0)))
         e = search_frames(s, part, e == 0 ? &goals : NULL);
@@ -589,7 +598,7 @@ static bool may_help(struct search *s, const struct part *part, const struct goa
         return true;
     for (size_t i = 0; i < t->wanted_n; i++)
         for (unsigned k = 0; k < LAST_KINDS; k++)
-            if (is_asked(q, k) &&
+            if (last_events_are_asked(t, q, k) &&
                 t->symbol[t->wanted[i]].last[k].copy.out.time_ns <= part->time_max)
                 return true;
     return false;
@@ -640,6 +649,7 @@ int last_events_search(struct last_events *t, struct parts *p, const struct quer
 
     if (s == NULL)
         return -ENOMEM;
+    assert(t->own_type == 0 || (q->types == 1 && q->type[0] == t->own_type));
     assert(q->symbols == 0 || (t->wanted_n > 0 && t->wanted_n <= q->symbols));
     s->table = t;
     s->query = *q;

@@ -1,6 +1,7 @@
 /*
  * last_events.h - a table with the last trade and the last quote of each symbol, and the search
- * that fills it from the log.
+ * that fills it from the log. A table for one of the users' own types has its events in the place
+ * of trades, and no quotes.
  *
  * The search goes from the newest part of the log to the oldest, and reads a part's events only if
  * they could replace one in the table. For a packed segment, its summary tells that.
@@ -53,6 +54,7 @@ struct last_events {
     uint32_t *wanted; /* numbers */
     size_t wanted_n, wanted_room;
     uint32_t symbols_max; /* 0: QUERY_GROUPS_MAX */
+    uint8_t own_type;     /* 0, or the only type of its queries */
     bool remembers;       /* only for queries of all symbols, sources, types and times */
     bool has_open;
     uint64_t settlings; /* how often something was settled anew */
@@ -61,9 +63,12 @@ struct last_events {
     uint64_t since_ns[LAST_KINDS]; /* of the expiry with which they were */
 };
 
-void last_events_fini(struct last_events *t);
+void last_events_fini(struct last_events *t); /* leaves an empty table of the same type */
 
 size_t last_events_bytes(const struct last_events *t);
+
+/* Does the query want the table's events of this kind? */
+bool last_events_are_asked(const struct last_events *t, const struct query *q, enum last_kind kind);
 
 /* Returns the number of the symbol, which is added if it is new, or a negative errno. */
 int64_t last_events_number(struct last_events *t, const void *symbol, size_t bytes);
@@ -81,7 +86,7 @@ int last_events_expire(struct last_events *t, struct parts *p, const struct quer
 int last_events_follow(struct last_events *t, const struct last_events *guide,
                        const struct query *q);
 
-/* Offers the table the last trades and quotes that the query selects. Events without prices do not
+/* Offers the table the last trades and quotes that the query selects. Those without prices do not
  * count. If it ends late or full, the table is incomplete. */
 int last_events_search(struct last_events *t, struct parts *p, const struct query *q,
                        struct query_result *ret);

@@ -3,6 +3,8 @@
  * now, the table stays with the log's parts, and the next query only adds the records that it
  * lacks. It begins as the saved one (latest_file.h), and guides the search for other questions.
  *
+ * Each of the users' own types has such a table, too, but it is not saved.
+ *
  * A cancel, a first one-sided quote or an expiry can make a query read older records once. For a
  * symbol without quotes, --with-quote reads the summary of every segment.
  */
@@ -26,19 +28,15 @@
 struct latest_memo {
     struct last_events table;
     uint64_t history;
-    uint64_t committed; /* the highest `last` of a query */
-    uint64_t seen;      /* the table has no event after this record */
-    uint32_t file_crc;  /* of the file that was tried last */
+    uint64_t committed;       /* the highest `last` of a query */
+    uint64_t seen;            /* the table has no event after this record */
+    uint32_t file_crc;        /* of the file that was tried last */
+    struct latest_memo *next; /* that of another own type */
 };
 
 static uint8_t type_of(enum last_kind kind)
 {
     return kind == LAST_TRADE ? sluice_v1_EventType_TRADE : sluice_v1_EventType_QUOTE;
-}
-
-static bool is_asked(const struct query *q, enum last_kind kind)
-{
-    return q->types == 0 || memchr(q->type, type_of(kind), q->types) != NULL;
 }
 
 static int by_name(const void *a, const void *b)
@@ -112,11 +110,12 @@ int latest_settle(struct market *m, const struct query *all, struct last_events 
 static int list_last(struct market *m, const struct query *q, struct last_events *t,
                      uint32_t number, enum last_kind kind)
 {
-    const int e = is_asked(q, kind) ? latest_settle(m, q, t, number, kind) : 0;
+    const bool is_asked = last_events_are_asked(t, q, kind);
+    const int e = is_asked && t->own_type == 0 ? latest_settle(m, q, t, number, kind) : 0;
     const struct settled *s = t->symbol[number].settled[kind];
     const struct event_out *event = &t->symbol[number].last[kind].copy.out;
 
-    if (e != 0 || !is_asked(q, kind))
+    if (e != 0 || !is_asked)
         return e;
     if (s != NULL && kind == LAST_QUOTE)
         return quote_sides_join(&m->events, event, &s->event[1].out);
@@ -144,8 +143,31 @@ static int list_table(struct market *m, const struct query *q, struct last_event
 
 static void free_memo(void *data)
 {
-    last_events_fini(&((struct latest_memo *)data)->table);
-    free(data);
+    for (struct latest_memo *memo = data, *next; memo != NULL; memo = next) {
+        next = memo->next;
+        last_events_fini(&memo->table);
+        free(memo);
+    }
+}
+
+static size_t memo_bytes(const struct latest_memo *memo)
+{
+    return memo != NULL ? last_events_bytes(&memo->table) + memo_bytes(memo->next) : 0;
+}
+
+/* Returns the memo of the type, which may be new, or NULL without memory. */
+static struct latest_memo *find_memo(struct parts_memo *kept, uint8_t own_type)
+{
+    struct latest_memo *memo = kept->data;
+
+    while (memo != NULL && memo->table.own_type != own_type)
+        memo = memo->next;
+    if (memo == NULL && (memo = malloc(sizeof *memo)) != NULL) {
+        *memo = (struct latest_memo){ .table.own_type = own_type, .next = kept->data };
+        kept->data = memo;
+        kept->free = free_memo;
+    }
+    return memo;
 }
 
 /* Waits for the query that has the memo, which does the work that this one needs, too. -EBUSY: it
@@ -166,23 +188,22 @@ static int lock_memo(struct market *m, struct parts_memo *memo, uint64_t waits)
     return -EBUSY;
 }
 
-static int update_memo(struct market *m, struct parts_memo *kept)
+static int update_memo(struct market *m, struct latest_memo *memo)
 {
-    struct latest_memo *memo = kept->data = kept->data ?: calloc(1, sizeof *memo);
     const struct query *q = m->query;
     struct last_events saved = { 0 };
     struct saved_head head;
 
-    if (memo == NULL)
-        return -ENOMEM;
-    kept->free = free_memo;
     if (memo->history != query_history(q)) {
         last_events_fini(&memo->table);
-        *memo = (struct latest_memo){ .history = query_history(q) };
+        *memo = (struct latest_memo){ .table = memo->table,
+                                      .history = query_history(q),
+                                      .next = memo->next };
     }
     memo->committed = MAX(memo->committed, q->last);
-    if (parts_is_owner(m->parts) && saved_peek(m->parts, LATEST_NAME, &head) == 0 &&
-        head.crc != memo->file_crc && head.records > latest_file_records(&memo->table)) {
+    if (memo->table.own_type == 0 && parts_is_owner(m->parts) &&
+        saved_peek(m->parts, LATEST_NAME, &head) == 0 && head.crc != memo->file_crc &&
+        head.records > latest_file_records(&memo->table)) {
         const uint32_t crc = head.crc;
         const int e = latest_file_load(m->parts, q, &saved, &head);
 
@@ -232,7 +253,8 @@ static int answer_from_memo(struct market *m, struct latest_memo *memo)
     struct query asked = *m->query, q = asked;
 
     memo->seen = q.last = asked.last = MAX(q.last, memo->seen); /* another query was quicker */
-    q.types = 0;
+    if (memo->table.own_type == 0)
+        q.types = 0;
     memo->table.remembers = true;
     return market_search(m, &memo->table, &q) ?: list_table(m, &asked, &memo->table);
 }
@@ -245,13 +267,13 @@ static bool is_same(const struct event_out *a, const struct event_out *b)
 
 /* Would the answer be the same without the records after known_last? Those may have one of its
  * events, but also a cancel of a later trade, or the other side of a quote. */
-static int check_known(struct market *m)
+static int check_known(struct market *m, uint8_t own_type)
 {
     struct query known = *m->query;
     struct market then = {
         .parts = m->parts, .query = &known, .request = m->request, .result = m->result
     };
-    struct last_events table = { 0 };
+    struct last_events table = { .own_type = own_type };
     int e;
 
     known.last = known.known_last;
@@ -277,26 +299,26 @@ static bool is_surely_known(const struct market *m, const struct last_events *t)
     return true;
 }
 
-int latest_prepare(struct market *m)
+int latest_prepare(struct market *m, uint8_t own_type)
 {
     const struct query *q = m->query;
-    struct parts_memo *kept = parts_memo(m->parts, PARTS_MEMO_LATEST);
+    struct parts_memo *kept =
+        parts_memo(m->parts, own_type != 0 ? PARTS_MEMO_LATEST_OWN : PARTS_MEMO_LATEST);
     bool is_plain = q->symbols == 0 && q->sources == 0 && q->match == NULL && q->from_ns == 0 &&
                     q->to_ns == UINT64_MAX && m->request->as_of_index == 0;
-    struct last_events table = { 0 };
+    struct last_events table = { .own_type = own_type };
     int e = lock_memo(m, kept, is_plain ? UINT64_MAX : GUIDE_WAITS);
 
     if (e == 0) {
-        struct latest_memo *memo;
+        struct latest_memo *memo = find_memo(kept, own_type);
 
-        e = update_memo(m, kept);
-        memo = kept->data;
+        e = memo != NULL ? update_memo(m, memo) : -ENOMEM;
         /* After a start, the file may be ahead of what the node knows to be committed. */
         is_plain = is_plain && e == 0 && memo->seen <= memo->committed;
         if (e == 0)
             e = is_plain ? answer_from_memo(m, memo) : last_events_follow(&table, &memo->table, q);
-        if (memo != NULL && last_events_bytes(&memo->table) > MARKET_MEMO_BYTES) {
-            free_memo(memo);
+        if (memo_bytes(kept->data) > MARKET_MEMO_BYTES) {
+            free_memo(kept->data);
             kept->data = NULL;
         }
         pthread_mutex_unlock(&kept->lock);
@@ -306,7 +328,7 @@ int latest_prepare(struct market *m)
     if (e == 0 && !is_plain)
         e = search_anew(m, &table);
     if (e == 0 && q->known_last != 0 && q->known_last < q->last && !is_surely_known(m, &table))
-        e = check_known(m);
+        e = check_known(m, own_type);
     last_events_fini(&table);
     return e;
 }

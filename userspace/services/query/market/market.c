@@ -115,7 +115,9 @@ static int prepare(struct market *m)
     m->is_last = true;
     switch (m->request->market) {
     case sluice_v1_QueryRequest_Market_LATEST:
-        return has_own_type(m->request) ? latest_own_prepare(m) : latest_prepare(m);
+        if (has_own_type(m->request) && m->query->match != NULL)
+            return latest_own_prepare(m);
+        return latest_prepare(m, has_own_type(m->request) ? m->query->type[0] : 0);
     case sluice_v1_QueryRequest_Market_WITH_QUOTE:
         return with_quote_prepare(m);
     default:

@@ -39,7 +39,7 @@ struct market {
 };
 
 /* Each of these fills m->events. */
-int latest_prepare(struct market *m);
+int latest_prepare(struct market *m, uint8_t own_type); /* 0: trades and quotes */
 int latest_own_prepare(struct market *m);
 int with_quote_prepare(struct market *m);
 int book_prepare(struct market *m);
