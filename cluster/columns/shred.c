@@ -21,6 +21,7 @@
 #define BODY_LAYOUTS_END (STRIPE_LAYOUTS_MAX - 256)
 #define BODY_BYTES_MAX   pb_membersize(sluice_v1_Custom, body.bytes)
 #define BODY_TAG         (sluice_v1_Custom_body_tag << 3 | WIRE_LENGTH)
+#define AHEAD            16u /* rows; a symbol's events are far from each other in memory */
 #define INLINE           __attribute__((always_inline)) static inline
 
 /* One event, while it is taken apart. */
@@ -75,6 +76,21 @@ INLINE bool take_text(struct wire *w, struct wire *ret)
         return false;
     *ret = (struct wire){ w->at, w->at + bytes };
     w->at += bytes;
+    return true;
+}
+
+/* Sets the number, which is 0 before, or the text. */
+INLINE bool take_value(struct wire *w, unsigned type, uint64_t *number, struct wire *text)
+{
+    const uint8_t *const fixed = w->at;
+
+    if (type == WIRE_VARINT)
+        return take_varint(w, number);
+    if (type == WIRE_LENGTH)
+        return take_text(w, text);
+    if (!wire_skip(w, type))
+        return false;
+    memcpy(number, fixed, type == WIRE_FIXED64 ? 8 : 4);
     return true;
 }
 
@@ -142,19 +158,8 @@ INLINE bool add_field(struct shredder *s, struct shredding *x, unsigned detail, 
     uint64_t value = 0;
     unsigned column;
 
-    if ((tag & 7) == WIRE_VARINT) {
-        if (!take_varint(w, &value))
-            return false;
-    } else if ((tag & 7) == WIRE_LENGTH) {
-        if (!take_text(w, &text))
-            return false;
-    } else {
-        const uint8_t *fixed = w->at;
-
-        if (!wire_skip(w, tag & 7))
-            return false;
-        memcpy(&value, fixed, (tag & 7) == WIRE_FIXED64 ? 8 : 4);
-    }
+    if (!take_value(w, tag & 7, &value, &text))
+        return false;
     if (w->at < w->end && *w->at == *from) {
         const struct wire after = pass_repeats(*w, tag);
 
@@ -333,4 +338,44 @@ int shredder_add(struct shredder *s, const struct block_desc *d, const uint8_t *
     assert(x.cell - first == s->layout[ret->layout].cells);
     buffer_end_at(&s->cells, (const uint8_t *)x.cell);
     return 0;
+}
+
+bool shredder_split(const struct shredder *s, const uint64_t *cell, uint32_t n,
+                    struct shred_parts *ret)
+{
+    const uint8_t *const texts = s->texts.data;
+    uint64_t fields = 0;
+
+    assert(n <= STRIPE_CHUNK_ROWS);
+    for (uint32_t i = 0; i < n; i++) {
+        struct wire w = wire_init(texts + (cell[i] >> 32), (uint32_t)cell[i]);
+        uint64_t has = 0;
+
+        __builtin_prefetch(texts + (cell[MIN(i + AHEAD, n - 1)] >> 32));
+        while (w.at < w.end) {
+            struct wire text = { NULL, NULL };
+            uint64_t value = 0;
+            uint32_t tag;
+
+            if (!take_tag(&w, &tag) || tag >> 3 >= STRIPE_PART_NUMBERS || has >> (tag >> 3) != 0 ||
+                !take_value(&w, tag & 7, &value, &text))
+                return false;
+            const uint32_t field = tag >> 3;
+
+            if ((fields >> field & 1) == 0) {
+                memset(ret->value[field], 0, n * sizeof **ret->value);
+                ret->kind[field] = tag & 7;
+                fields |= UINT64_C(1) << field;
+            } else if (ret->kind[field] != (tag & 7)) {
+                return false;
+            }
+            has |= UINT64_C(1) << field;
+            ret->value[field][i] =
+                text.at != text.end ? stripe_text_value((size_t)(text.at - texts), wire_left(&text))
+                                    : value;
+        }
+        ret->has[i] = has;
+    }
+    ret->fields = fields;
+    return true;
 }

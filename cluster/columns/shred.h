@@ -40,11 +40,23 @@ struct shredded {
     struct wire symbol; /* in the event */
 };
 
+/* The texts of a chunk's column as parts (stripe_format.h), by the numbers of their fields. */
+struct shred_parts {
+    uint64_t fields; /* a bit for each part */
+    uint8_t kind[STRIPE_PART_NUMBERS];
+    uint64_t has[STRIPE_CHUNK_ROWS];
+    uint64_t value[STRIPE_PART_NUMBERS][STRIPE_CHUNK_ROWS + 8];
+};
+
 /* s is zeros, or has been used. */
 void shredder_reset(struct shredder *s);
 void shredder_fini(struct shredder *s);
 /* Returns 0 or -ENOMEM. */
 int shredder_add(struct shredder *s, const struct block_desc *d, const uint8_t *event,
                  struct shredded *ret);
+/* Takes n cells with texts apart. False: they are not all messages whose fields have rising numbers
+ * and the same wire types, or their bytes would not come back the same. */
+bool shredder_split(const struct shredder *s, const uint64_t *cell, uint32_t n,
+                    struct shred_parts *ret);
 
 #endif

@@ -131,12 +131,24 @@ const struct stripe_record *stripe_record_at(const struct stripe *s, uint32_t pl
 /* --- reading columns -------------------------------------------------------------------------- */
 
 /* One column of one chunk. An absent field is 0 or empty. The value of a text is its offset << 32
- * | its length, so the same value means the same text. 16 bytes after a text are readable. */
+ * | its length, so the same value means the same text. 16 bytes after a text are readable.
+ *
+ * The texts of a body's field may be in parts, if they all seem to be messages. There is a part for
+ * each field of those, and bit n of a row's value says that the row has field n. */
 struct stripe_vector {
     const uint64_t *value;
-    const uint8_t *text;
-    uint64_t highest; /* of its numbers */
+    union {
+        const uint8_t *text;
+        const struct stripe_part *part;
+    };
+    uint64_t highest; /* of its numbers. Of texts: all lie within so many bytes at `text` */
     uint32_t mask;    /* 0: all rows have value[0] */
+    uint32_t parts;
+};
+
+struct stripe_part {
+    struct stripe_column column;
+    struct stripe_vector vector;
 };
 
 static inline uint64_t stripe_value(const struct stripe_vector *v, uint32_t row)
@@ -170,6 +182,8 @@ int stripe_load(struct stripe_reader *r, const struct byte_source *from, uint32_
                 uint64_t fields);
 /* The vectors of a loaded chunk, by the number of their column. */
 const struct stripe_vector *stripe_vectors(const struct stripe_reader *r, uint32_t chunk);
+/* Turns a loaded column that is in parts into texts. */
+int stripe_join(struct stripe_reader *r, uint32_t chunk, unsigned column);
 /* block_desc.receive_delta_ns, after a load with EVENT_ENRICHMENT. */
 uint32_t stripe_receive_delta(const struct stripe_reader *r, uint32_t place);
 

@@ -23,6 +23,8 @@
  *   | column | bytes | numbers (numbers.h), or texts |
  *   texts:   | n > 0 | length and bytes of n texts | numbers: which one each row has |
  *        or: | 0 | offset and bytes of a zstd frame in the heavy piece | numbers: their lengths |
+ *        or: | STRIPE_IN_PARTS | numbers: bit n is set if the row has field n | parts |
+ *   part:    | a field's tag | bytes | numbers, or texts |; by rising numbers of the fields
  *
  * So one read has all numbers and the texts that repeat, and leaves out ids and order books.
  */
@@ -31,9 +33,13 @@
 
 #include "cluster/columns/stripe.h"
 
-#define STRIPE_VERSION       2u /* version 1 has no STEP_OPEN_BODY */
+#define STRIPE_VERSION       3u /* version 2 has no parts, and 1 no STEP_OPEN_BODY either */
 #define STRIPE_STEPS_MAX     96u
 #define STRIPE_WORDS_MAX     64u /* texts in a chunk's dictionary */
+#define STRIPE_IN_PARTS      (STRIPE_WORDS_MAX + 1)
+#define STRIPE_PART_NUMBERS  64u  /* a part's field has a lower number */
+#define STRIPE_PARTS_MAX     128u /* in a chunk */
+#define STRIPE_PART_LEVELS   3u
 #define STRIPE_DIRECTORY_MAX (2 * STRIPE_PAYLOAD_MAX)
 #define STRIPE_SLACK_BYTES   16u
 
@@ -54,6 +60,12 @@ _Static_assert(STRIPE_CHUNK_ROWS <= EVENT_VECTOR_ROWS, "a chunk fits into a vect
 static inline bool stripe_has_texts(const struct stripe_column *c)
 {
     return c->kind == WIRE_LENGTH || c->kind == STRIPE_REPEATED;
+}
+
+/* How deep may a column's texts be taken apart? */
+static inline unsigned stripe_part_levels(const struct stripe_column *c)
+{
+    return c->detail == STRIPE_IN_BODY && c->kind == WIRE_LENGTH ? STRIPE_PART_LEVELS : 0;
 }
 
 static inline uint64_t stripe_text_value(size_t offset, size_t bytes)

@@ -11,6 +11,9 @@
 
 #define SLAB_BYTES (112u << 10) /* so that malloc() does not map each one anew */
 #define LINE_BYTES 64u          /* a wide store is slow if it spans two lines of the cache */
+/* All that is decompressed comes from the payloads, or is smaller than their descriptors. Joined
+ * parts count once more. */
+#define TEXT_BYTES_MAX (3 * STRIPE_PAYLOAD_MAX)
 
 /* Memory that is given out in pieces, and taken back all at once. */
 struct slab {
@@ -20,7 +23,7 @@ struct slab {
 };
 
 static const uint64_t zero[1 + STRIPE_SLACK_BYTES / sizeof(uint64_t)];
-static const struct stripe_vector absent = { zero, (const uint8_t *)zero, 0, 0 };
+static const struct stripe_vector absent = { zero, .text = (const uint8_t *)zero };
 
 int stripe_reader_open(struct stripe_reader **ret)
 {
@@ -119,13 +122,12 @@ static int read_piece(const struct byte_source *from, struct stripe_piece p, str
     return e;
 }
 
-/* All that is decompressed comes from the payloads, or is smaller than their descriptors. */
 static int decompress(struct stripe_reader *r, const void *stored, size_t bytes, size_t plain_bytes,
                       const uint8_t **ret)
 {
     uint8_t *plain;
 
-    if (plain_bytes > 2 * STRIPE_PAYLOAD_MAX - r->text_bytes)
+    if (plain_bytes > TEXT_BYTES_MAX - r->text_bytes)
         return -EILSEQ;
     r->text_bytes += plain_bytes;
     r->zstd = r->zstd ?: ZSTD_createDCtx();
@@ -146,6 +148,7 @@ struct loading {
     const struct byte_source *from;
     const struct stripe_chunk *chunk;
     bool has_heavy;
+    unsigned parts;
 };
 
 /* Decodes numbers from lowest to highest into *ret, and lets the vector have them. */
@@ -159,8 +162,8 @@ static int load_numbers(struct loading *l, struct stripe_cursor *c, uint64_t low
         return -EILSEQ;
     if ((*ret = take_memory(l->reader, n * sizeof **ret)) == NULL)
         return -ENOMEM;
-    *ret_vector = (struct stripe_vector){ *ret, absent.text, head.highest,
-                                          head.unit != 0 ? STRIPE_CHUNK_ROWS - 1 : 0 };
+    *ret_vector = (struct stripe_vector){ *ret, .text = absent.text, .highest = head.highest,
+                                          .mask = head.unit != 0 ? STRIPE_CHUNK_ROWS - 1 : 0 };
     **ret = head.lowest;
     if (head.unit != 0)
         numbers_unpack(c, &head, n, *ret);
@@ -190,6 +193,7 @@ static int load_words(struct loading *l, struct stripe_cursor *c, unsigned words
     for (uint32_t i = 0, n = ret->mask != 0 ? l->chunk->rows : 1; i < n; i++)
         value[i] = word[value[i]];
     ret->text = memcpy(text, begin, bytes);
+    ret->highest = bytes - STRIPE_SLACK_BYTES;
     return 0;
 }
 
@@ -219,31 +223,78 @@ static int load_texts(struct loading *l, struct stripe_cursor *c, struct stripe_
     }
     ret->mask = STRIPE_CHUNK_ROWS - 1;
     ret->value = value;
+    ret->highest = plain_bytes;
     return decompress(r, r->heavy.data + offset, bytes, plain_bytes, &ret->text);
+}
+
+static int load_field(struct loading *l, const struct stripe_column *k, unsigned levels,
+                      struct stripe_cursor *c, struct stripe_vector *ret);
+
+static int load_parts(struct loading *l, unsigned levels, struct stripe_cursor *c,
+                      struct stripe_vector *ret)
+{
+    struct stripe_part part[STRIPE_PART_NUMBERS], *kept;
+    uint32_t n = 0, field = 0;
+    int e = load_numbers(l, c, 0, UINT64_MAX, &(uint64_t *){ NULL }, ret);
+
+    for (; e == 0 && wire_left(&c->left) > 0; field = part[n++].column.field) {
+        const uint32_t tag = (uint32_t)stripe_take(c, STRIPE_PART_NUMBERS * 8 - 1);
+        const size_t bytes = stripe_take(c, UINT32_MAX);
+        const uint8_t *body = stripe_take_bytes(c, bytes);
+
+        if (body == NULL || tag >> 3 <= field || (tag & 7) == STRIPE_REPEATED ||
+            l->parts++ == STRIPE_PARTS_MAX)
+            return -EILSEQ;
+        assert(n < STRIPE_PART_NUMBERS && levels > 0);
+        part[n].column = (struct stripe_column){ .field = tag >> 3, .kind = tag & 7 };
+        e = load_field(l, &part[n].column, levels - 1,
+                       &(struct stripe_cursor){ .left = wire_init(body, bytes) }, &part[n].vector);
+    }
+    if (e < 0 || n == 0)
+        return e ?: -EILSEQ;
+    if ((kept = take_memory(l->reader, n * sizeof *part)) == NULL)
+        return -ENOMEM;
+    ret->part = memcpy(kept, part, n * sizeof *part);
+    ret->parts = n;
+    return 0;
+}
+
+/* Takes all that is left of c, for a column or a part. */
+static int load_field(struct loading *l, const struct stripe_column *k, unsigned levels,
+                      struct stripe_cursor *c, struct stripe_vector *ret)
+{
+    int e;
+
+    if (stripe_has_texts(k)) {
+        const unsigned n =
+            (unsigned)stripe_take(c, levels > 0 ? STRIPE_IN_PARTS : STRIPE_WORDS_MAX);
+
+        e = n == STRIPE_IN_PARTS ? load_parts(l, levels, c, ret)
+            : n > 0              ? load_words(l, c, n, ret)
+                                 : load_texts(l, c, ret);
+    } else {
+        e = load_numbers(l, c, 0, k->kind == WIRE_FIXED32 ? UINT32_MAX : UINT64_MAX,
+                         &(uint64_t *){ NULL }, ret);
+    }
+    return e == 0 && wire_left(&c->left) > 0 ? -EILSEQ : e;
 }
 
 static int load_column(struct loading *l, unsigned column, struct stripe_cursor *c,
                        struct stripe_vector *ret)
 {
     const struct stripe *s = l->reader->stripe;
-    const uint64_t highest = column == STRIPE_TIME                    ? l->chunk->time_max
-                             : column == STRIPE_PLACE                 ? s->events - 1
-                             : column == STRIPE_LAYOUT                ? s->layouts - 1
-                             : column == STRIPE_FLAGS                 ? UINT8_MAX
-                             : s->column[column].kind == WIRE_FIXED32 ? UINT32_MAX
-                                                                      : UINT64_MAX;
+    const uint64_t highest = column == STRIPE_TIME     ? l->chunk->time_max
+                             : column == STRIPE_PLACE  ? s->events - 1
+                             : column == STRIPE_LAYOUT ? s->layouts - 1
+                                                       : UINT8_MAX;
+    const struct stripe_column *k = &s->column[column];
     struct stripe_vector v = absent;
-    uint64_t *value = NULL;
     int e;
 
     assert(column != STRIPE_ABSENT && s->events > 0);
-    if (stripe_has_texts(&s->column[column])) {
-        const unsigned words = (unsigned)stripe_take(c, STRIPE_WORDS_MAX);
-
-        e = words > 0 ? load_words(l, c, words, &v) : load_texts(l, c, &v);
-    } else {
-        e = load_numbers(l, c, column == STRIPE_TIME ? l->chunk->time_min : 0, highest, &value, &v);
-    }
+    e = column >= STRIPE_WHOLE ? load_field(l, k, stripe_part_levels(k), c, &v)
+                               : load_numbers(l, c, column == STRIPE_TIME ? l->chunk->time_min : 0,
+                                              highest, &(uint64_t *){ NULL }, &v);
     if (e == 0 && wire_left(&c->left) > 0)
         e = -EILSEQ;
     if (e == 0)
@@ -337,7 +388,7 @@ int stripe_load(struct stripe_reader *r, const struct byte_source *from, uint32_
            ((*vector)[column].value != NULL || !is_wanted(s, column, fields)))
         column++;
     if (column < s->columns)
-        e = load_columns(&(struct loading){ r, from, &s->chunk[chunk], false }, *vector, fields);
+        e = load_columns(&(struct loading){ r, from, .chunk = &s->chunk[chunk] }, *vector, fields);
     if (e == 0 && (fields & EVENT_ENRICHMENT) != 0 && r->receive_delta == NULL)
         e = load_arrivals(r, from);
     return e;
@@ -347,6 +398,38 @@ const struct stripe_vector *stripe_vectors(const struct stripe_reader *r, uint32
 {
     assert(chunk < r->stripe->chunks && r->vector[chunk] != NULL);
     return r->vector[chunk];
+}
+
+int stripe_join(struct stripe_reader *r, uint32_t chunk, unsigned column)
+{
+    struct stripe_vector *v = &r->vector[chunk][column];
+    const uint32_t rows = r->stripe->chunk[chunk].rows;
+    uint64_t *value = take_memory(r, rows * sizeof *value);
+    struct buffer *all = &r->heavy;
+    uint8_t *text;
+
+    assert(v->parts > 0);
+    all->bytes = 0;
+    all->failed = false;
+    for (uint32_t i = 0; i < rows; i++) {
+        uint8_t *const at = buffer_room(all, STRIPE_EVENT_BYTES);
+
+        if (value == NULL || at == NULL)
+            return -ENOMEM;
+        const uint8_t *const end = stripe_put_parts(at, at + UINT16_MAX, v, i);
+
+        if (end == NULL || all->bytes + (size_t)(end - at) > TEXT_BYTES_MAX - r->text_bytes)
+            return -EILSEQ;
+        value[i] = end > at ? stripe_text_value(all->bytes, (size_t)(end - at)) : 0;
+        buffer_end_at(all, end);
+    }
+    r->text_bytes += all->bytes;
+    if ((text = take_memory(r, all->bytes + STRIPE_SLACK_BYTES)) == NULL)
+        return -ENOMEM;
+    memset(mempcpy(text, all->data, all->bytes), 0, STRIPE_SLACK_BYTES);
+    *v = (struct stripe_vector){ value, .text = text, .highest = all->bytes,
+                                 .mask = STRIPE_CHUNK_ROWS - 1 };
+    return 0;
 }
 
 uint32_t stripe_receive_delta(const struct stripe_reader *r, uint32_t place)

@@ -29,4 +29,9 @@ struct stripe_reader {
     ZSTD_DCtx *zstd;
 };
 
+/* stripe_restore.c: writes the message that a row has in the parts of v. Returns its end, or NULL
+ * if that is past `end`. It may write up to 64 bytes behind `end`. */
+uint8_t *stripe_put_parts(uint8_t *to, const uint8_t *end, const struct stripe_vector *v,
+                          uint32_t row);
+
 #endif

@@ -21,9 +21,23 @@ static inline uint8_t *put_bytes(uint8_t *to, const uint8_t *from, size_t bytes)
     return to + bytes;
 }
 
+/* One byte in front of the message is free for its length. */
+static inline uint8_t *close_message(uint8_t *message, uint8_t *end)
+{
+    const size_t bytes = (size_t)(end - message), more = wire_varint_bytes(bytes) - 1;
+
+    assert(message != NULL && message <= end);
+    if (more > 0)
+        memmove(message + more, message, bytes);
+    wire_put_varint(message - 1, bytes);
+    return end + more;
+}
+
 /* Returns NULL if a text would go past `end`. */
-static inline uint8_t *put_field(uint8_t *to, const uint8_t *end, const struct stripe_column *c,
-                                 const struct stripe_vector *v, uint32_t row)
+__attribute__((always_inline)) static inline uint8_t *put_field(uint8_t *to, const uint8_t *end,
+                                                                const struct stripe_column *c,
+                                                                const struct stripe_vector *v,
+                                                                uint32_t row)
 {
     const uint64_t value = stripe_value(v, row);
     const uint32_t bytes = (uint32_t)value;
@@ -37,21 +51,29 @@ static inline uint8_t *put_field(uint8_t *to, const uint8_t *end, const struct s
         memcpy(to, &value, sizeof value);
         return to + (c->kind == WIRE_FIXED64 ? 8 : 4);
     }
+    if (v->parts > 0) {
+        uint8_t *const last = stripe_put_parts(to + 1, end, v, row);
+
+        return last != NULL ? close_message(to + 1, last) : NULL;
+    }
     if (c->kind == WIRE_LENGTH)
         to = wire_put_varint(to, bytes);
     return end - to >= bytes ? put_bytes(to, v->text + (value >> 32), bytes) : NULL;
 }
 
-/* One byte in front of the message is free for its length. */
-static inline uint8_t *close_message(uint8_t *message, uint8_t *end)
+__attribute__((noinline)) uint8_t *stripe_put_parts(uint8_t *to, const uint8_t *end,
+                                                    const struct stripe_vector *v, uint32_t row)
 {
-    const size_t bytes = (size_t)(end - message), more = wire_varint_bytes(bytes) - 1;
+    const uint64_t has = stripe_value(v, row);
 
-    assert(message != NULL && message <= end);
-    if (more > 0)
-        memmove(message + more, message, bytes);
-    wire_put_varint(message - 1, bytes);
-    return end + more;
+    assert(v->parts > 0 && v->parts < STRIPE_PART_NUMBERS);
+    for (const struct stripe_part *p = v->part; p < v->part + v->parts; p++) {
+        if (to == NULL || to > end)
+            return NULL;
+        if ((has >> p->column.field & 1) != 0)
+            to = put_field(to, end, &p->column, &p->vector, row);
+    }
+    return to != NULL && to <= end ? to : NULL;
 }
 
 int stripe_restore_event(const struct stripe_reader *r, uint32_t chunk, uint32_t row,
@@ -116,7 +138,10 @@ __attribute__((always_inline)) static inline void prefetch_events(const struct s
     __builtin_prefetch(r->stripe->symbol[near.symbol].text);
     v = r->vector[near.chunk];
     for (unsigned i = STRIPE_FIELDS; i < columns; i++) {
-        if (v[i].mask != 0 && stripe_has_texts(&r->stripe->column[i])) {
+        if (v[i].parts > 0) {
+            for (const struct stripe_part *p = v[i].part; p < v[i].part + v[i].parts; p++)
+                __builtin_prefetch(&p->vector.value[near.row & p->vector.mask]);
+        } else if (v[i].mask != 0 && stripe_has_texts(&r->stripe->column[i])) {
             __builtin_prefetch(stripe_text(&v[i], near.row).at);
             __builtin_prefetch(stripe_text(&v[i], near.row).end);
         }

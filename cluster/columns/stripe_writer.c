@@ -58,6 +58,8 @@ struct stripe_writer {
     uint16_t *slot; /* a hash table of keys + 1 */
     uint32_t keys, keys_room, slots;
     struct buffer list[LISTS], names, arrivals, rest, heavy, scratch;
+    struct buffer body[1 + STRIPE_PART_LEVELS]; /* of a column, and of the parts in it */
+    uint32_t parts;                             /* of the chunk */
     ZSTD_CCtx *zstd;
     /* Of these, only the beginning is touched. */
     struct shredder shredder;
@@ -66,6 +68,7 @@ struct stripe_writer {
     uint16_t place[STRIPE_EVENTS_MAX + AHEAD]; /* of each sorted row */
     uint16_t sorted_key[STRIPE_EVENTS_MAX];
     uint64_t value[STRIPE_COLUMNS_MAX][STRIPE_CHUNK_ROWS + 8]; /* of a chunk; each in other sets */
+    struct shred_parts split[STRIPE_PART_LEVELS];
 };
 
 static void reset(struct stripe_writer *w)
@@ -100,6 +103,8 @@ void stripe_writer_close(struct stripe_writer *w)
         return;
     for (unsigned i = 0; i < LISTS; i++)
         buffer_fini(&w->list[i]);
+    for (unsigned i = 0; i <= STRIPE_PART_LEVELS; i++)
+        buffer_fini(&w->body[i]);
     buffer_fini(&w->names);
     buffer_fini(&w->arrivals);
     buffer_fini(&w->rest);
@@ -358,49 +363,107 @@ static unsigned find_words(const uint8_t *texts, const uint64_t *value, uint32_t
     return words;
 }
 
-static uint8_t *put_texts(struct stripe_writer *w, uint8_t *to, const uint64_t *value, uint32_t n)
+static void put_numbers(struct buffer *to, const uint64_t *value, uint32_t n)
+{
+    uint8_t *room = buffer_room(to, NUMBERS_BYTES_MAX);
+
+    if (room != NULL)
+        buffer_end_at(to, numbers_pack(room, value, n));
+}
+
+static void put_heavy(struct stripe_writer *w, struct buffer *to, const uint64_t *value, uint32_t n)
 {
     const uint8_t *texts = w->shredder.texts.data;
-    uint64_t word[STRIPE_WORDS_MAX], number[STRIPE_CHUNK_ROWS];
-    const unsigned words = find_words(texts, value, n, word, number);
     const size_t offset = w->heavy.bytes;
+    uint64_t length[STRIPE_CHUNK_ROWS];
     size_t bytes = 0;
     uint8_t *plain;
 
-    to = wire_put_varint(to, words);
-    for (unsigned i = 0; i < words; i++)
-        to = mempcpy(wire_put_varint(to, (uint32_t)word[i]), texts + (word[i] >> 32),
-                     (uint32_t)word[i]);
-    if (words > 0)
-        return numbers_pack(to, number, n);
     for (uint32_t i = 0; i < n; i++)
-        bytes += number[i] = (uint32_t)value[i];
+        bytes += length[i] = (uint32_t)value[i];
     w->scratch.bytes = 0;
     plain = buffer_room(&w->scratch, bytes);
-    for (uint32_t i = 0; plain != NULL && i < n; w->scratch.bytes += number[i++]) {
+    for (uint32_t i = 0; plain != NULL && i < n; w->scratch.bytes += length[i++]) {
         prefetch_text(texts, value, i, n);
-        short_copy(plain + w->scratch.bytes, texts + (value[i] >> 32), number[i]);
+        short_copy(plain + w->scratch.bytes, texts + (value[i] >> 32), length[i]);
     }
     put_compressed(w, &w->heavy, &w->scratch,
                    bytes <= (size_t)n * NEAR_BYTES_MAX ? NEAR_HASH_LOG : 0);
-    return numbers_pack(wire_put_varint(wire_put_varint(to, offset), w->heavy.bytes - offset),
-                        number, n);
+    PUT(to, 0, offset, w->heavy.bytes - offset);
+    put_numbers(to, length, n);
+}
+
+static void put_values(struct stripe_writer *w, struct buffer *to, unsigned name, unsigned kind,
+                       const uint64_t *value, uint32_t n, unsigned levels);
+
+/* Returns false if it has put nothing. */
+static bool put_parts(struct stripe_writer *w, struct buffer *to, const uint64_t *value, uint32_t n,
+                      unsigned levels)
+{
+    struct shred_parts *p = &w->split[levels - 1];
+
+    assert(levels > 0 && levels <= STRIPE_PART_LEVELS && w->parts <= STRIPE_PARTS_MAX);
+    if (!shredder_split(&w->shredder, value, n, p) ||
+        w->parts + (unsigned)__builtin_popcountll(p->fields) > STRIPE_PARTS_MAX)
+        return false;
+    w->parts += (unsigned)__builtin_popcountll(p->fields);
+    PUT(to, STRIPE_IN_PARTS);
+    put_numbers(to, p->has, n);
+    for (unsigned field = 1; field < STRIPE_PART_NUMBERS; field++)
+        if ((p->fields >> field & 1) != 0)
+            put_values(w, to, field << 3 | p->kind[field], p->kind[field], p->value[field], n,
+                       levels - 1);
+    return true;
+}
+
+/* A dictionary comes first, because all of a few short strings may seem to be messages. */
+static void put_texts(struct stripe_writer *w, struct buffer *to, const uint64_t *value, uint32_t n,
+                      unsigned levels)
+{
+    const uint8_t *texts = w->shredder.texts.data;
+    uint64_t word[STRIPE_WORDS_MAX], code[STRIPE_CHUNK_ROWS];
+    const unsigned words = find_words(texts, value, n, word, code);
+
+    if (words == 0) {
+        if (levels == 0 || !put_parts(w, to, value, n, levels))
+            put_heavy(w, to, value, n);
+        return;
+    }
+    PUT(to, words);
+    for (unsigned i = 0; i < words; i++) {
+        PUT(to, (uint32_t)word[i]);
+        buffer_put(to, texts + (word[i] >> 32), (uint32_t)word[i]);
+    }
+    put_numbers(to, code, n);
+}
+
+/* Puts a column or a part, whose texts may have so many levels of parts. */
+static void put_values(struct stripe_writer *w, struct buffer *to, unsigned name, unsigned kind,
+                       const uint64_t *value, uint32_t n, unsigned levels)
+{
+    struct buffer *body = &w->body[levels];
+
+    body->bytes = 0;
+    if (stripe_has_texts(&(struct stripe_column){ .kind = (uint8_t)kind }))
+        put_texts(w, body, value, n, levels);
+    else
+        put_numbers(body, value, n);
+    PUT(to, name, body->bytes);
+    to->failed |= body->failed;
+    if (!body->failed)
+        buffer_put(to, body->data, body->bytes);
 }
 
 static void put_column(struct stripe_writer *w, struct buffer *to, unsigned column, uint32_t n)
 {
-    uint8_t body[WORDS_BYTES_MAX + 2 * STRIPE_WORDS_MAX + 32 + NUMBERS_BYTES_MAX], *end;
+    const struct stripe_column *c = &w->shredder.column[column];
     const uint64_t *value = w->value[column];
     uint32_t first = 0;
 
     while (first < n && value[first] == 0)
         first++;
-    if (first == n)
-        return;
-    end = stripe_has_texts(&w->shredder.column[column]) ? put_texts(w, body, value, n)
-                                                        : numbers_pack(body, value, n);
-    PUT(to, column, (uint64_t)(end - body));
-    buffer_put(to, body, (size_t)(end - body));
+    if (first < n)
+        put_values(w, to, column, c->kind, value, n, stripe_part_levels(c));
 }
 
 /* Fills w->value with the rows at these places, and marks the columns that they have. */
@@ -465,7 +528,7 @@ static void put_chunk(struct stripe_writer *w, struct buffer *to, unsigned type,
         time_min = MIN(time_min, w->value[STRIPE_TIME][i]);
         time_max = MAX(time_max, w->value[STRIPE_TIME][i]);
     }
-    w->heavy.bytes = 0;
+    w->heavy.bytes = w->parts = 0;
     for (unsigned column = 0; column < w->shredder.columns; column++)
         if (has[column])
             put_column(w, to, column, n);

@@ -3,6 +3,8 @@
 
   ingest               a node's processor time until the last receipt, over TCP
   count, filter        the number, and four columns as Arrow, of the 1 % with the highest size or qty
+  nested               the same number for a filter on a price in a nested message, and on the trades' sequence
+  time                 time, symbol, a number and a Timestamp as Arrow
   arrow, parquet, csv, json
                        time, symbol and two numbers of all events, in that format
   four                 Arrow again, but four fields of the detail: two texts and two numbers
@@ -30,6 +32,8 @@ EVENTS = int(os.environ.get("SLUICE_BENCH_EVENTS", 2_000_000)) // BATCH * BATCH
 NUMBER, DETAILS = 64, 50_000
 COLUMNS = {"trade": ("size", "price", "venue", "tradeId"),
            "execution": ("execution.qty", "execution.price", "execution.account", "execution.order_id")}
+NESTED = {"trade": "sequence", "execution": "execution.leg.price"}
+TIME = {"trade": "venueTimestamp", "execution": "execution.sent"}
 
 
 def details(firm: Proto) -> Iterator[tuple[bytes, bytes]]:
@@ -79,6 +83,8 @@ def questions(kind: str) -> dict[str, list[str]]:
     columns = ["--columns", "time,symbol,%s,%s" % names[:2]]
     return {"count": [*where, "--count"], "filter": [*where, *columns, "--format", "arrow"],
             **{name: [*columns, "--format", name] for name in ("arrow", "parquet", "csv", "json")},
+            "nested": ["--where", '{"%s": [{"numeric": [">", 49900]}]}' % NESTED[kind], "--count"],
+            "time": ["--columns", "time,symbol,%s,%s" % (names[0], TIME[kind]), "--format", "arrow"],
             "four": ["--columns", ",".join(names), "--format", "arrow"],
             "whole": ["--format", "arrow"], "whole_json": ["--json"]}
 
@@ -104,7 +110,7 @@ def main() -> None:
                 best["ingest", kind] = min(best.get(("ingest", kind), 1e9), load(node, frames[kind]))
                 sealed = node.status().segments
             if run + 1 == PAIRS:
-                node.configure({**node.keys, "log.segment_age_s_max": 1})
+                node.configure({**node.keys, "log.segment_age_s_max": 1, "audit.sign_interval_s": 1})
                 with node:
                     wait_until(lambda: node.status().segments > sealed, "the last segment is sealed")
                     wait_for_rest(node, 1.1)

@@ -11,6 +11,7 @@
 #include <sys/param.h>
 #include <zstd.h>
 
+#include "proto/event.pb.h"
 #include "tests/lib/sample.h"
 #include "tests/lib/stripe_rig.h"
 
@@ -45,6 +46,16 @@ static void make_sound(void)
         chain_add_event(&chain, event, sample_event(event, sizeof event, &s), chain.time_ns++);
         if (i % 30 == 29)
             chain_flush(&chain);
+    }
+    for (uint8_t i = 0; i < 70; i++) { /* a body with two levels of parts */
+        const uint8_t body[] = { 0x0a, 9, 0x08, i, 0x12, 2, 0x08, i, 0x1a, 1, 'a' + i % 2 };
+        const uint8_t head[] = {
+            0x08, 64,         sluice_v1_Event_custom_tag << 3 | WIRE_LENGTH, 2 + sizeof body,
+            0x12, sizeof body
+        };
+        const uint8_t *end = mempcpy(mempcpy(event, head, sizeof head), body, sizeof body);
+
+        stripe_rig_add_block(&chain, &(struct wire){ event, end }, 1, 7);
     }
     stripe_rig_add_block(&chain, &padded, 1, 7);
     chain_add(&chain, LOG_SEAL, "seal", 4);

@@ -161,6 +161,100 @@ def test_random_messages_have_the_values_of_googles_library(round_: int) -> None
         check_all(4)
 
 
+# --- nested messages, which stripes take apart -----------------------------------------------------------------------
+
+NESTED = """syntax = "proto3"; package firm; import "google/protobuf/timestamp.proto";
+message Note { int32 level = 1; }
+message Fee { sint32 cents = 1; Note note = 2; }
+message Venue { Fee fee = 1; google.protobuf.Timestamp at = 2; }
+message Leg {
+  double price = 1; uint32 lots = 2; int32 offset = 3; optional int64 limit = 4; string id = 5; optional string desk = 6;
+  oneof party { bool is_own = 7; float share = 8; }
+  Venue venue = 9; Note note = 10; optional int32 late = 100;
+}
+message M0 { Leg leg = 1; google.protobuf.Timestamp sent = 2; string code = 3; Note note = 4; }
+"""
+NESTED_MISFITS = [  # each is in a chunk of its own
+    field(1, number_field(2, 2**32)), field(1, number_field(3, 2**31)), field(1, field(5, b"\xff")),
+    field(1, field(6, b"\xff")), field(1, number_field(7, 1) + b"\x45\0\0\0\0"), field(1, number_field(7, 2)),
+    field(1, field(9, field(2, number_field(2, 10**9)))), field(2, number_field(3, 1)),
+    field(1, field(10, number_field(1, 2**40))), field(1, field(9, field(1, field(2, number_field(1, 2**40))))),
+]
+APART = 1030
+
+
+def nested_message(firm: Proto, rng: random.Random, n: int) -> Any:
+    """Each code looks like a message with one field of 8 bytes. A few chunks have a value that parts cannot have."""
+    m = firm[MESSAGE](code="A%08d" % n)
+    leg = {"price": rng.randrange(-3, 400) / 4, "lots": rng.randrange(3), "offset": rng.randrange(-2, 3),
+           "limit": rng.randrange(3), "id": "é%d" % n, "desk": rng.choice(["", "d1"]),
+           rng.choice(["is_own", "share"]): rng.random() < 0.5}
+    for name in rng.sample(list(leg), rng.randrange(len(leg) + 1)):
+        setattr(m.leg, name, leg[name])
+    for inner, name, values_max in ((m.note, "level", 3), (m.leg.note, "level", 3), (m.leg.venue.fee, "cents", 300),
+                                    (m.leg.venue.fee.note, "level", 300), (m.leg.venue.at, "nanos", 10**9),
+                                    (m.sent, "seconds", 2**31), (m.sent, "nanos", 2)):
+        if rng.random() < 0.6:
+            setattr(inner, name, rng.randrange(values_max))
+    if n == 3:
+        m.sent.seconds = -1
+    if n == APART + 3:
+        m.leg.late = 0
+    return m
+
+
+def test_nested_fields_agree_with_whole_events() -> None:
+    """as columns, groups and patterns, also beside a message that does not fit"""
+    rng, firm = random.Random(SEED), Proto(NESTED)
+    messages = [nested_message(firm, rng, n) for n in range((3 + len(NESTED_MISFITS)) * APART)]
+    bodies = [m.SerializeToString() for m in messages]
+    wanted = {"e%d" % n: as_json(values(m), m.DESCRIPTOR) for n, m in enumerate(messages)}
+    for k, body in enumerate(NESTED_MISFITS):
+        bodies[(3 + k) * APART], wanted["e%d" % ((3 + k) * APART)] = body, {"code": ""}
+    node = Node("nested")
+    with node:
+        node.set("type.thing", str(NUMBER))
+        store(node, [event(NUMBER, body, "e%d" % n) for n, body in enumerate(bodies)])
+        firm.register(node, "thing", MESSAGE)
+    node.configure({**node.keys, "log.segment_age_s_max": 1, "audit.sign_interval_s": 1})
+    with node:
+        wait_until(lambda: glob.glob(node.data + "/log/*.idx"), "the segment has its stripes")
+        rows = query(node)
+        expect([body_of(row) for row in rows] == bodies, "the bodies")
+        expect_equal({row["id"]: row["thing"] for row in rows}, wanted, "whole events")
+        paths = [path for path, _ in leaves(firm[MESSAGE].DESCRIPTOR)]
+        for path in rng.sample(paths, 3):
+            check_field(node, rng, wanted, path, False)
+        names = {".".join(("thing", *path)): path for path in paths}
+        columns = "--type", "thing", "--columns", ",".join(names)
+        rows = [{name: x for name, path in names.items() for x in found_at(row, path)} for row in wanted.values()]
+        expect_equal(query(node, *columns), rows, "columns")
+        arrow = arrow_reader.read(node.cli("query", "--format", "arrow", *columns).stdout)[1]
+        for name in "thing.leg.limit", "thing.leg.desk", "thing.leg.lots", "thing.leg.venue.fee.cents":
+            expect_equal(arrow[name], [row.get(name) for row in rows], name + " as Arrow")
+        expect_equal([t if t is None else as_json(Time(t), None) for t in arrow["thing.sent"]],
+                     [row.get("thing.sent") for row in rows], "times as Arrow")
+        check_conditions(node, rng, list(wanted.values()), paths)
+
+
+def check_conditions(node: Node, rng: random.Random, wanted: list[Row], paths: list[tuple[str, ...]]) -> None:
+    """Counts by each field alone, and by pairs of them."""
+    conditions = []
+    for path in paths:
+        have = [found_at(row, path) for row in wanted]
+        sample = rng.choice([x for found in have for x in found])
+        written = str(sample) if is_number(sample) else json.dumps(sample)
+        conditions += [(path, written, [sample in found for found in have]),
+                       (path, '{"exists": false}', [not found for found in have])]
+        if is_number(sample):
+            conditions.append((path, '{"numeric": ["<=", %s]}' % written, [any(x <= sample for x in f) for f in have]))
+    pairs = [pair for pair in (rng.sample(conditions, 2) for _ in range(60)) if pair[0][0] != pair[1][0]]
+    for chosen in [[one] for one in conditions] + pairs:
+        pattern = "{%s}" % ", ".join('"thing.%s": [%s]' % (".".join(path), text) for path, text, _ in chosen)
+        count = int(node.cli("query", "--count", "--type", "thing", "--where", pattern).stdout)
+        expect_equal(count, sum(map(all, zip(*(holds for _, _, holds in chosen)))), pattern)
+
+
 # --- executions ------------------------------------------------------------------------------------------------------
 
 EVENTS = 9000

@@ -230,6 +230,98 @@ static void test_no_ordinary_event_is_kept_whole(void **state)
     chain_fini(&c);
 }
 
+/* A message whose shape follows from `shape`, and whose values differ. */
+static void put_nested(struct buffer *b, uint64_t shape, unsigned depth, const struct style *s)
+{
+    for (uint32_t field = 1 + shape % 7; field < 70 && shape % 16 != 0; field += 1 + shape % 5) {
+        const unsigned type = (shape = shape / 3 + field) % 4;
+        struct buffer inner = { 0 };
+
+        if (below(4) == 0)
+            continue;
+        if (type == 0 && depth > 0)
+            put_nested(&inner, shape / 64 % 4096, depth - 1, s);
+        else if (type == 1)
+            buffer_print(&inner, "%0*u", (int)below(3) * 100, (unsigned)below(1u << field % 12));
+        if (type < 2) {
+            buffer_put_field(b, field, inner.at ?: "", inner.bytes);
+        } else {
+            put_varint(b, field << 3 | (type == 2 ? WIRE_VARINT : WIRE_FIXED32), s);
+            type == 2 ? put_varint(b, any_number(), s) : buffer_put(b, &luck.state, 4);
+        }
+        buffer_fini(&inner);
+        if (b->bytes > 1000)
+            return;
+    }
+}
+
+static void add_nested(struct chain *c, uint64_t shape, const struct style *s, struct buffer *all)
+{
+    struct buffer b[4] = { 0 };
+
+    put_nested(&b[0], shape, 4, s);
+    buffer_put(all, b[0].at ?: "", b[0].bytes);
+    buffer_put_field(&b[1], 1, b[0].at ?: "", b[0].bytes);
+    buffer_put_field(&b[2], sluice_v1_Custom_body_tag, b[1].data, b[1].bytes);
+    buffer_put(&b[3], "\x08\x40", 2);
+    buffer_put_field(&b[3], sluice_v1_Event_custom_tag, b[2].data, b[2].bytes);
+    stripe_rig_add_block(c, &(struct wire){ b[3].data, b[3].data + b[3].bytes }, 1, 1);
+    for (unsigned i = 0; i < 4; i++)
+        buffer_fini(&b[i]);
+}
+
+/* Returns whether the only column of the bodies was in parts. `all` has its texts. */
+static bool expect_joined(const struct chain *c, const struct buffer *all)
+{
+    struct buffer b;
+    const struct stripe_extent x = stripe_rig_write(writer, c, &b);
+    const struct byte_source from = byte_source_memory(b.data, b.bytes, "test");
+    struct stripe_reader *r;
+    struct stripe *s;
+    size_t at = 0;
+
+    assert_int_equal(stripe_open(&s, &from, x) ?: stripe_reader_open(&r), 0);
+    assert_int_equal(stripe_reader_begin(r, s) ?: stripe_load(r, &from, 0, UINT32_MAX), 0);
+    const unsigned column = stripe_find_column(s, STRIPE_IN_BODY, 1, WIRE_LENGTH);
+    const struct stripe_vector *v = &stripe_vectors(r, 0)[column];
+    const bool is_in_parts = v->parts > 0;
+
+    if (is_in_parts)
+        assert_int_equal(stripe_join(r, 0, column), 0);
+    for (uint32_t row = 0; row < s->events; row++) {
+        const struct wire text = stripe_text(v, row);
+
+        assert_true(wire_left(&text) <= all->bytes - at);
+        assert_true(text.at == text.end || memcmp(text.at, all->data + at, wire_left(&text)) == 0);
+        at += wire_left(&text);
+    }
+    assert_int_equal(at, all->bytes);
+    stripe_reader_close(r);
+    stripe_close(s);
+    buffer_fini(&b);
+    return is_in_parts;
+}
+
+static void test_nested_messages_come_back_from_their_parts(void **state)
+{
+    unsigned in_parts = 0;
+
+    for (unsigned seed = 1; seed <= 60; seed++) {
+        struct chain c = { .term = 1 << 20, .time_ns = SAMPLE_TIME_NS };
+        const struct style s = { .odd_one_in = seed % 2 ? 100 : 1u << 24 };
+        struct buffer all = { 0 };
+
+        luck.state = seed;
+        for (uint64_t n = 0, shape = below(1u << 30); n < 200; n++)
+            add_nested(&c, shape, &s, &all);
+        assert_int_equal(expect_round_trip(&c), 0);
+        in_parts += expect_joined(&c, &all);
+        buffer_fini(&all);
+        chain_fini(&c);
+    }
+    assert_in_range(in_parts, 15, 55);
+}
+
 static void test_the_largest_stripe_comes_back(void **state)
 {
     struct chain c = { .term = 1 << 20, .time_ns = SAMPLE_TIME_NS };
@@ -277,6 +369,7 @@ int main(void)
         cmocka_unit_test(test_whole_milliseconds_that_rise_in_runs_take_few_bits),
         cmocka_unit_test(test_any_record_comes_back_byte_for_byte),
         cmocka_unit_test(test_no_ordinary_event_is_kept_whole),
+        cmocka_unit_test(test_nested_messages_come_back_from_their_parts),
         cmocka_unit_test(test_the_largest_stripe_comes_back),
         cmocka_unit_test(test_every_damaged_byte_is_noticed),
     };

@@ -171,12 +171,23 @@ static void close_writer(struct writer *w)
 }
 
 static void give_cells(const struct event_vectors *self, const struct schema_field *f,
-                       uint32_t from, uint32_t n, struct body_cell *ret)
+                       uint32_t from, uint32_t n, struct body_cell *ret, bool *is_misfit)
 {
     const struct body *body = self->restore_arg;
+    const struct schema_field *top = schema_top(f);
 
-    for (uint32_t i = 0; i < n; i++)
-        ret[i] = body_child(f, (struct body_cell){ body[from + i].bytes, body[from + i].data });
+    for (uint32_t i = 0; i < n; i++) {
+        const struct body_cell whole = { body[from + i].bytes, body[from + i].data };
+        struct body_node node = { f, body_child(top, whole), .is_entry = false };
+        struct body_check check = { 0 };
+
+        if (f != top)
+            node = body_field(&check, f, top, node.cell);
+        ret[i] = node.cell;
+        if (node.field != NULL && !body_is_null(f, node.cell) && node.cell.data == NULL)
+            ret[i].data = whole.data;
+        is_misfit[i] |= check.fault != BODY_FITS;
+    }
 }
 
 static void vectors_give_the_same_file_as_single_events(void **state)

@@ -61,7 +61,7 @@ struct body_node event_message_field(struct event_view *v, const struct schema_f
     if (v->split_by != s)
         v->split_by = body_split(&check, s->field, body_of(v), v->cell) ? s : NULL;
     if (v->split_by != NULL)
-        n = f->parent != NULL ? body_field(&check, f, v->cell[schema_top(f)->place])
+        n = f->parent != NULL ? body_field(&check, f, schema_top(f), v->cell[schema_top(f)->place])
                               : (struct body_node){ f, body_of(v), .has_misfits = true };
     v->has_misfit |= check.fault != BODY_FITS;
     return n;

@@ -70,22 +70,20 @@ static int find_values(struct cell *c, const struct event_vectors *events,
     if (f->schema->type != events->type)
         return 0;
     struct body_cell *const value = c->value = malloc(events->rows * sizeof *value);
-    const bool is_number = f->depth == 1 && schema_is_number(f);
+    const bool is_number = schema_is_number(f);
+    bool is_misfit[EVENT_VECTOR_ROWS] = { false };
 
     if (value == NULL)
         return -ENOMEM;
-    events->body(events, schema_top(f), 0, events->rows, value);
+    events->body(events, f, 0, events->rows, value, is_misfit);
     for (uint32_t i = 0; i < events->rows; i++) {
-        if (is_number && body_number_fits(f, value[i].number))
-            continue;
-        struct body_check check = { 0 };
-        const struct body_node n = body_field(&check, f, value[i]);
-
-        value[i] = n.cell;
-        if (n.field != NULL && n.cell.data == NULL) /* the default */
-            value[i].data = (const uint8_t *)"";
-        *has_misfits |= check.fault != BODY_FITS;
+        if (is_number ? !body_number_fits(f, value[i].number)
+                      : !body_check_field(&(struct body_check){ 0 }, f, value[i])) {
+            value[i] = (struct body_cell){ 0 };
+            is_misfit[i] = true;
+        }
     }
+    *has_misfits |= memchr(is_misfit, true, events->rows) != NULL;
     return 0;
 }
 
@@ -94,7 +92,7 @@ static size_t room_for(const struct cell *c, uint32_t rows)
     size_t text_bytes = 0;
 
     /* That is also enough for base64. */
-    if (c->value != NULL && c->field->wire == WIRE_LENGTH)
+    if (c->value != NULL && c->field->wire == WIRE_LENGTH && c->field->kind != SCHEMA_TIMESTAMP)
         for (uint32_t i = 0; i < rows; i++)
             text_bytes += c->value[i].number;
 

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/clock.h"
 #include "base/protobuf/short_text.h"
 
 #define SECONDS_MIN INT64_C(-62135596800) /* these two are the limits of a Timestamp */
@@ -39,12 +40,18 @@ INLINE bool take_value(struct wire *w, unsigned type, struct body_cell *ret)
     return true;
 }
 
+const uint8_t body_in_ns[1];
+
 bool body_time(struct body_cell cell, struct body_time *ret)
 {
     uint64_t part[2] = { 0, 0 };
     uint32_t number, seen = 0;
     unsigned type;
 
+    if (cell.data == body_in_ns) {
+        *ret = (struct body_time){ (int64_t)(cell.number / NS_PER_S), cell.number % NS_PER_S };
+        return true;
+    }
     for (struct wire w = wire_of(cell); wire_left(&w) > 0; seen |= number)
         if (!wire_tag(&w, &number, &type) || number > 2 || type != WIRE_VARINT ||
             (seen & number) != 0 || !wire_varint(&w, &part[number - 1]))
@@ -409,15 +416,15 @@ struct body_cell body_child(const struct schema_field *child, struct body_cell m
 }
 
 struct body_node body_field(struct body_check *c, const struct schema_field *f,
-                            struct body_cell of_top)
+                            const struct schema_field *outer, struct body_cell of_outer)
 {
-    struct body_node n = { f, of_top, .is_entry = false };
+    struct body_node n = { f, of_outer, .is_entry = false };
 
-    if (f->depth > 1) {
-        n = body_field(c, f->parent, of_top);
+    if (f != outer) {
+        n = body_field(c, f->parent, outer, of_outer);
         if (n.field != NULL)
             n = (struct body_node){ f, body_child(f, n.cell), .is_entry = false };
-    } else if (!check_field(c, f, of_top)) {
+    } else if (!check_field(c, f, of_outer)) {
         n.field = NULL;
     }
     return n.field != NULL && !body_is_null(f, n.cell) ? n : (struct body_node){ 0 };

@@ -115,6 +115,9 @@ struct body_time {
     uint32_t nanos;
 };
 
+/* With this `data`, a cell is a Timestamp whose number is the nanoseconds since 1970. */
+extern const uint8_t body_in_ns[1];
+
 /* Reads a Timestamp, which need not have been checked. False: it does not fit. */
 bool body_time(struct body_cell cell, struct body_time *ret);
 
@@ -137,9 +140,10 @@ void body_walk_init(struct body_walk *w, const struct schema_field *f, struct bo
 /* False at the end. A map's entry is a message with the key and the value. */
 bool body_walk_next(struct body_walk *w, struct body_cell *ret);
 
-/* Checks the cell of schema_top(f), and finds f in it. f is not inside a list or a map. */
+/* Checks the cell of `outer`, which is f or a message around it, and finds f in it. f is not inside
+ * a list or a map. */
 struct body_node body_field(struct body_check *c, const struct schema_field *f,
-                            struct body_cell of_top);
+                            const struct schema_field *outer, struct body_cell of_outer);
 /* One child of a checked message. */
 struct body_cell body_child(const struct schema_field *child, struct body_cell message);
 /* The field of a message with this name, or the value of a map with this key. *ret_leads: another

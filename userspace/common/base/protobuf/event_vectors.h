@@ -9,6 +9,7 @@
 #ifndef SLUICE_BASE_PROTOBUF_EVENT_VECTORS_H
 #define SLUICE_BASE_PROTOBUF_EVENT_VECTORS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* A set of fields has a bit for each number below 16, of Event and of whichever detail it has. The
@@ -49,11 +50,12 @@ struct event_vectors {
      * Returns their number, or a negative errno. */
     int (*restore)(const struct event_vectors *self, uint32_t row, const uint8_t **ret);
     void *restore_arg;
-    /* Of a type with a schema: the cells (schema/body.h) of a singular field of the bodies, whose
-     * EVENT_BODY_BIT() the reader has named. body_split() would accept those bodies, but the cells
-     * are not checked. It fills n cells, beginning with the row `from`. */
+    /* Of a type with a schema: the cells (schema/body.h) of a scalar outside of lists, whose outer
+     * field's EVENT_BODY_BIT() the reader has named. It fills n cells, beginning with the row
+     * `from`. One without a value is zeros, and any other still needs body_check_field(). Where a
+     * message around the field does not fit, it also sets is_misfit[]. */
     void (*body)(const struct event_vectors *self, const struct schema_field *f, uint32_t from,
-                 uint32_t n, struct body_cell *ret);
+                 uint32_t n, struct body_cell *ret, bool *is_misfit);
     /* If they were asked for: the quote of each trade, with the timestamp 0 where it has none. */
     const struct event_vectors *quote;
 };

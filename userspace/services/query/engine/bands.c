@@ -8,14 +8,16 @@
 #include <sys/param.h>
 
 #include "base/decimal.h"
+#include "cluster/columns/stripe_format.h"
 #include "event/event_member.h"
 #include "proto/event.pb.h"
+#include "query/engine/scan_body.h"
 
-#define BODY_BANDED_MAX 8u /* fields; their keys together fit into 64 bits */
-#define INLINE          __attribute__((always_inline)) static inline
+#define INLINE __attribute__((always_inline)) static inline
 
 /* The keys of a schema's field. */
 enum { KEY_IS_NULL, KEY_IS_MISFIT, KEY_IS_NAN, KEY_OF_BAND };
+_Static_assert(KEY_OF_BAND + BANDS_CUTS_MAX < 16 && EVENT_NUMBERS <= 16, "all keys fit 64 bits");
 
 static bool add_cuts(void *arg, struct value text)
 {
@@ -76,37 +78,31 @@ static bool add_cuts_of_field(void *arg, struct value text)
     return true;
 }
 
-/* Adds the bands of all that the pattern reads in a field. False: some of that can have none. */
+/* Adds the numbers that the pattern reads in a field, and whatever it reads there that a row may
+ * lack. False: they are too many. */
 static bool add_field(struct bands *to, const struct pattern *p, const struct schema_field *f)
 {
     struct banded b = { .of = f };
+    bool may_lack = f->depth > 0 && f->label == SCHEMA_OPTIONAL;
 
-    if (!pattern_reads_field(p, f))
+    if (schema_is_list(f) || (f->depth > 0 && !pattern_reads_field(p, f)))
         return true;
-    if (schema_is_list(f))
-        return false;
-    for (unsigned i = 0; i < f->children; i++)
+    for (unsigned i = 0; i < f->children; i++) {
+        const unsigned n = to->n;
+
         if (!add_field(to, p, f->child[i]))
             return false;
-    if (f->kind == SCHEMA_MESSAGE)
+        if (to->n > n && f->child[i]->label == SCHEMA_PLAIN) /* its key tells that, too */
+            may_lack = false;
+    }
+    b.has_bands = schema_is_number(f) && pattern_numbers_of(p, 0, f, add_cuts_of_field, &b);
+    if (!b.has_bands && !may_lack)
         return true;
-    if (!schema_is_number(f) || to->n == BODY_BANDED_MAX ||
-        !pattern_numbers_of(p, 0, f, add_cuts_of_field, &b))
+    if (to->n == EVENT_NUMBERS)
         return false;
     to->of[to->n++] = b;
+    to->keys *= keys_of(&b);
     return true;
-}
-
-static void init_of_schema(struct bands *ret, const struct pattern *p, const struct schema *s)
-{
-    for (unsigned i = 0; i < s->field->children; i++) {
-        const unsigned before = ret->n;
-
-        if (!add_field(ret, p, s->field->child[i]))
-            ret->n = before;
-    }
-    for (unsigned k = 0; k < ret->n; k++)
-        ret->keys *= keys_of(&ret->of[k]);
 }
 
 /* The usual kinds come as constants, for loops of their own. */
@@ -123,51 +119,83 @@ INLINE unsigned key_of(const struct banded *b, enum schema_kind kind, uint64_t w
     return body_number_fits(&f, wire) ? key : KEY_IS_MISFIT;
 }
 
-INLINE void find_of_column(const struct banded *b, enum schema_kind kind,
-                           struct stripe_vector column, unsigned rows, uint64_t *restrict ret)
+/* Most rows of a message that is one text have one of a few texts, or the same as the last row. */
+static void find_of_cells(const struct banded *b, const struct scan *s, const struct scan_field *p,
+                          uint32_t rows, uint64_t *restrict ret)
 {
-    for (uint32_t i = 0; i < rows; i++)
-        ret[i] = ret[i] * keys_of(b) + key_of(b, kind, stripe_value(&column, i));
+    struct {
+        uint64_t text;
+        unsigned key;
+    } known[2 * STRIPE_WORDS_MAX] = { 0 }, *k;
+
+    for (uint32_t i = 0; i < rows; i++) {
+        const uint64_t text = stripe_value(&p->vector, i);
+
+        k = &known[(text * 0x9e3779b97f4a7c15u >> 32) % (2 * STRIPE_WORDS_MAX)];
+        if (k->text != text || text == 0) {
+            bool is_misfit = false;
+            const struct body_cell cell = scan_body_cell(s, p, b->of, i, &is_misfit);
+
+            k->text = text;
+            k->key = is_misfit           ? KEY_IS_MISFIT
+                     : cell.data == NULL ? KEY_IS_NULL
+                     : b->has_bands      ? key_of(b, b->of->kind, cell.number)
+                                         : KEY_OF_BAND;
+        }
+        ret[i] = ret[i] * keys_of(b) + k->key;
+    }
 }
 
-/* Whether a row has the outer field at all, only its layout tells. */
+/* SCHEMA_BYTES stands for any field without bands. */
+INLINE void find_of_column(const struct banded *b, enum schema_kind kind, const struct scan *s,
+                           const struct scan_field *p, uint32_t rows, uint64_t *restrict ret)
+{
+    const struct stripe_vector v = p->vector;
+    const bool all_have = scan_body_all_have(p);
+    const uint64_t keys = keys_of(b);
+
+    for (uint32_t i = 0; i < rows; i++)
+        ret[i] = ret[i] * keys +
+                 (kind == SCHEMA_BYTES ? KEY_OF_BAND : key_of(b, kind, stripe_value(&v, i)));
+    for (uint32_t i = 0; !all_have && i < rows; i++)
+        if (!scan_body_has(s, p, i))
+            ret[i] -= ret[i] % keys - KEY_IS_NULL;
+}
+
 static void find_of_field(const struct banded *b, const struct scan *s, unsigned chunk,
                           uint64_t *restrict ret)
 {
-    const struct schema_field *f = b->of, *top = schema_top(f);
-    const struct stripe_vector column =
-        s->vector[chunk][stripe_find_column(s->stripe, STRIPE_IN_BODY, top->number, top->wire)];
-    const unsigned rows = s->stripe->chunk[chunk].rows;
+    const struct schema_field *f = b->of;
+    const uint32_t rows = s->stripe->chunk[chunk].rows;
+    struct scan_field p;
 
-    for (uint32_t i = 0; f != top && i < rows; i++) {
-        const struct wire message = stripe_text(&column, i);
-        struct body_check check = { 0 };
-        const struct body_node n =
-            body_field(&check, f, (struct body_cell){ wire_left(&message), message.at });
-
-        ret[i] = ret[i] * keys_of(b) + (check.fault != BODY_FITS ? KEY_IS_MISFIT
-                                        : n.field == NULL        ? KEY_IS_NULL
-                                                          : key_of(b, f->kind, n.cell.number));
-    }
-    if (f != top)
-        return;
-    if (f->kind == SCHEMA_INT64)
-        find_of_column(b, SCHEMA_INT64, column, rows, ret);
+    scan_body_find(s, chunk, f, &p);
+    if (p.outer->kind == SCHEMA_MESSAGE && p.vector.parts == 0)
+        find_of_cells(b, s, &p, rows, ret);
+    else if (!b->has_bands)
+        find_of_column(b, SCHEMA_BYTES, s, &p, rows, ret);
+    else if (f->kind == SCHEMA_INT64)
+        find_of_column(b, SCHEMA_INT64, s, &p, rows, ret);
     else if (f->kind == SCHEMA_DOUBLE)
-        find_of_column(b, SCHEMA_DOUBLE, column, rows, ret);
+        find_of_column(b, SCHEMA_DOUBLE, s, &p, rows, ret);
     else
-        find_of_column(b, f->kind, column, rows, ret);
+        find_of_column(b, f->kind, s, &p, rows, ret);
+}
+
+bool bands_stand_for(const struct bands *b, const struct pattern *p, const struct schema_field *f)
+{
+    if (schema_is_list(f))
+        return false;
+    for (unsigned i = 0; i < f->children; i++)
+        if (pattern_reads_field(p, f->child[i]) && !bands_stand_for(b, p, f->child[i]))
+            return false;
+    for (unsigned k = 0; k < b->n; k++)
+        if (b->of[k].of == f && b->of[k].has_bands)
+            return true;
+    return f->kind == SCHEMA_MESSAGE;
 }
 
 /* --- all -------------------------------------------------------------------------------------- */
-
-bool bands_stand_for(const struct bands *b, const struct stripe_column *c)
-{
-    for (unsigned k = 0; c->detail == STRIPE_IN_BODY && k < b->n; k++)
-        if (b->of[k].of != NULL && schema_top(b->of[k].of)->number == c->field)
-            return true;
-    return (c->bit & b->fields) != 0;
-}
 
 void bands_init(struct bands *ret, const struct pattern *p, uint32_t fields, uint8_t type,
                 const struct schema *schema)
@@ -178,8 +206,9 @@ void bands_init(struct bands *ret, const struct pattern *p, uint32_t fields, uin
     assert(of_trades || type == sluice_v1_EventType_QUOTE || schema != NULL);
     *ret = (struct bands){ .type = type, .keys = 1 };
     if (schema != NULL) {
-        if ((fields & EVENT_BODY_FIELDS) != EVENT_BODY_FIELDS) /* else it may read the raw body */
-            init_of_schema(ret, p, schema);
+        if ((fields & EVENT_BODY_FIELDS) == EVENT_BODY_FIELDS || /* it may read the raw body */
+            !add_field(ret, p, schema->field))
+            ret->n = 0;
         return;
     }
     for (unsigned member = 0; member < event_members(); member++) {

@@ -1,6 +1,6 @@
 /*
  * bands.h - divides the numbers of plain rows at those of a pattern: prices, sizes and counts, and
- * the numbers of a schema that are in no list.
+ * the numbers of a schema that are in no list. Of a schema's fields, it also tells which a row has.
  *
  * For {"price": [{"numeric": [">", 100]}]}, a price has one of three bands: below 100, at it, or
  * above it. A pattern treats all numbers of a band alike, so it need not be asked for each price.
@@ -24,6 +24,7 @@ struct bands {
         uint8_t field, scale_field, cuts;
         bool is_price;
         const struct schema_field *of; /* if not NULL, it is in place of the above fields */
+        bool has_bands;                /* else the key only tells whether a row has that field */
         /* A band ends with each. They are units of 10^-18, or for `of` the ranks of bands.c. */
         __int128 cut[BANDS_CUTS_MAX];
     } of[EVENT_NUMBERS];
@@ -32,8 +33,8 @@ struct bands {
 /* fields: those that the pattern reads. The schema is the type's, or NULL. */
 void bands_init(struct bands *ret, const struct pattern *p, uint32_t fields, uint8_t type,
                 const struct schema *schema);
-/* Do the keys of bands_find() take the place of this column? */
-bool bands_stand_for(const struct bands *b, const struct stripe_column *c);
+/* With n > 0: do the keys of bands_find() tell all that the pattern reads in a schema's field? */
+bool bands_stand_for(const struct bands *b, const struct pattern *p, const struct schema_field *f);
 
 /* Gives each plain row of a loaded chunk a key, which tells the bands of all its numbers. */
 void bands_find(const struct bands *b, const struct scan *s, unsigned chunk,

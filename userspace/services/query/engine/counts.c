@@ -10,6 +10,7 @@
 
 #include "event/event_message.h"
 #include "proto/event.pb.h"
+#include "query/engine/scan_body.h"
 #include "query/engine/scans.h"
 #include "query/engine/visible.h"
 #include "query/index/format/fields.h"
@@ -84,47 +85,85 @@ static int take(struct counting *c, uint64_t minute, uint32_t kind, uint32_t row
 
 /* --- groups by a field ------------------------------------------------------------------------ */
 
-static int add_value(struct counting *c, struct body_node node)
+static int add_value(struct counting *c, struct body_node node, uint64_t n)
 {
     const struct value v = body_value(node, false, c->view.made);
 
     if (v.kind == VALUE_NONE)
-        return add(c, 1, "", 0, 1);
+        return add(c, 1, "", 0, n);
     if (v.bytes >= sizeof(struct query_name) || memchr(v.text, '\0', v.bytes) != NULL)
         return -EDOM;
-    return add(c, 0, v.text, v.bytes, 1);
+    return add(c, 0, v.text, v.bytes, n);
 }
 
 static int count_by_field(struct counting *c, const struct event_out *event)
 {
     int e = event_view_init(&c->view, event->event, event->event_bytes, NULL, 0, NULL);
 
-    e = e ?: add_value(c, event_message_field(&c->view, c->run.query->group_field));
+    e = e ?: add_value(c, event_message_field(&c->view, c->run.query->group_field), 1);
     c->run.result->has_misfits |= c->view.has_misfit;
+    return e;
+}
+
+#define TALLIES 1024u
+
+/* Rows with the same cell. They are checked and named together. */
+struct tally {
+    struct body_cell cell;
+    uint32_t rows;
+};
+
+static int add_tally(struct counting *c, const struct tally *t)
+{
+    const struct schema_field *f = c->run.query->group_field;
+    struct body_check check = { 0 };
+    const struct body_node node =
+        t->cell.data != NULL ? body_field(&check, f, f, t->cell) : (struct body_node){ 0 };
+
+    c->run.result->has_misfits |= check.fault != BODY_FITS;
+    return t->rows > 0 ? add_value(c, node, t->rows) : 0;
+}
+
+static int tally_cell(struct counting *c, struct tally tally[TALLIES], struct body_cell cell)
+{
+    struct tally *t =
+        &tally[((cell.number + (uintptr_t)cell.data) * 0x9e3779b97f4a7c15u >> 32) % TALLIES];
+    int e = 0;
+
+    if (t->cell.number != cell.number || t->cell.data != cell.data) {
+        e = add_tally(c, t);
+        *t = (struct tally){ cell, 0 };
+    }
+    t->rows++;
     return e;
 }
 
 static int count_scan_by_field(void *counting, struct scan *s)
 {
     struct counting *c = counting;
-    const struct schema_field *f = c->run.query->group_field;
+    struct tally tally[TALLIES] = { 0 };
     struct body_cell cell[STRIPE_CHUNK_ROWS];
+    bool is_misfit[STRIPE_CHUNK_ROWS];
     struct event_out event;
     int e = 0;
 
     for (uint32_t i = 0; e == 0 && i < s->rows; i++) {
         const uint8_t simple = ROW_IS_PLAIN | ROW_MATCHES;
-        struct body_check check = { 0 };
+        const uint32_t at = i % STRIPE_CHUNK_ROWS;
 
-        if (i % STRIPE_CHUNK_ROWS == 0)
-            scan_body_cells(s, schema_top(f), s->row + i, MIN(s->rows - i, STRIPE_CHUNK_ROWS),
-                            cell);
-        if ((s->row[i].flags & simple) == simple)
-            e = add_value(c, body_field(&check, f, cell[i % STRIPE_CHUNK_ROWS]));
-        else if ((e = scan_event_matches(s, &s->row[i], &event)) == 1)
+        if (at == 0)
+            scan_body_cells(s, c->run.query->group_field, s->row + i,
+                            MIN(s->rows - i, STRIPE_CHUNK_ROWS), cell,
+                            memset(is_misfit, false, sizeof is_misfit));
+        if ((s->row[i].flags & simple) == simple) {
+            e = tally_cell(c, tally, cell[at]);
+            c->run.result->has_misfits |= is_misfit[at];
+        } else if ((e = scan_event_matches(s, &s->row[i], &event)) == 1) {
             e = count_by_field(c, &event);
-        c->run.result->has_misfits |= check.fault != BODY_FITS;
+        }
     }
+    for (unsigned i = 0; e == 0 && i < TALLIES; i++)
+        e = add_tally(c, &tally[i]);
     return e;
 }
 

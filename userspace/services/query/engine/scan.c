@@ -11,6 +11,7 @@
 #include "base/decimal.h"
 #include "base/utf8.h"
 #include "proto/event.pb.h"
+#include "query/engine/scan_body.h"
 #include "query/engine/verdicts.h"
 #include "query/index/format/fields.h"
 #include "schema/schemas.h"
@@ -382,7 +383,8 @@ static int scan_chunk(struct scanning *g, uint8_t chunk)
     if (!are_plain && (n = stripe_load(s->reader, s->input.source, chunk, UINT32_MAX)) < 0)
         return n;
     if (g->pattern_fields != 0 &&
-        (n = verdicts_judge(s, chunk, g->pattern_fields, g->is_watched, g->flags)) < 0)
+        ((n = scan_body_check(s, chunk, g->pattern_fields)) < 0 ||
+         (n = verdicts_judge(s, chunk, g->pattern_fields, g->is_watched, g->flags)) < 0))
         return n;
     n = (int)(g->pattern_fields != 0 ? list_rows(g, chunk, true, true, row)
               : is_bounded           ? list_rows(g, chunk, true, false, row)
@@ -392,7 +394,10 @@ static int scan_chunk(struct scanning *g, uint8_t chunk)
         return n;
     }
     s->rows += (uint32_t)n;
-    return stripe_load(s->reader, s->input.source, chunk, s->fields);
+    n = stripe_load(s->reader, s->input.source, chunk, s->fields);
+    if (n < 0 || (s->wish.fields & EVENT_DETAIL_BIT(sluice_v1_Custom_body_tag)) != 0)
+        return n; /* such a reader gets bodies only in restored events */
+    return scan_body_check(s, chunk, s->wish.fields & ~g->pattern_fields);
 }
 
 /* --- sorting ---------------------------------------------------------------------------------- */

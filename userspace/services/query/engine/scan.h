@@ -130,12 +130,4 @@ void scan_vectors(const struct scan *s, const struct scan_row *row, uint32_t n,
 #define SCAN_NO_KIND 6u
 unsigned scan_kind(enum scan_message message, unsigned field);
 
-/* --- scan_body.c: types with a schema --------------------------------------------------------- */
-
-/* Would body_split() accept the bodies of this layout? */
-bool scan_body_fits(const struct stripe *t, const struct stripe_layout *l, const struct schema *s);
-/* As event_vectors.body, for n plain rows. */
-void scan_body_cells(const struct scan *s, const struct schema_field *f, const struct scan_row *row,
-                     uint32_t n, struct body_cell *ret);
-
 #endif

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "query/engine/scan.h"
+#include "query/engine/scan_body.h"
 #include "query/index/risk/risk.h"
 
 #define VECTOR_ROWS_MIN 8u /* fewer are quicker as events */
@@ -184,12 +184,12 @@ static int restore_vector_row(const struct event_vectors *v, uint32_t row, const
 }
 
 static void give_body_cells(const struct event_vectors *v, const struct schema_field *f,
-                            uint32_t from, uint32_t n, struct body_cell *ret)
+                            uint32_t from, uint32_t n, struct body_cell *ret, bool *is_misfit)
 {
     const struct scan *s = v->restore_arg;
 
     assert(from + n <= v->rows);
-    scan_body_cells(s, f, s->vector_row + from, n, ret);
+    scan_body_cells(s, f, s->vector_row + from, n, ret, is_misfit);
 }
 
 /* The scores come after the scan's task, so this is left to the reader's thread. */

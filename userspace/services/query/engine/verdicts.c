@@ -40,7 +40,7 @@ struct verdicts {
 
 /* The values that differ among the rows of a chunk. */
 struct keys {
-    const uint64_t *value[STRIPE_COLUMNS_MAX + 3];
+    const uint64_t *value[KEYS_MAX]; /* the first ones */
     unsigned n;
     bool are_small;
     bool has_texts; /* whose values mean something else in the next chunk */
@@ -63,6 +63,14 @@ void verdicts_close(struct verdicts *v)
     free(v);
 }
 
+static void add_key(struct keys *keys, const uint64_t *value, bool is_small)
+{
+    if (keys->n < KEYS_MAX)
+        keys->value[keys->n] = value;
+    keys->n++;
+    keys->are_small &= is_small;
+}
+
 static void add_column(struct buffer *context, struct keys *keys, const struct stripe_column *c,
                        const struct stripe_vector *v)
 {
@@ -70,11 +78,34 @@ static void add_column(struct buffer *context, struct keys *keys, const struct s
 
     buffer_put(context, name, sizeof name);
     if (v->mask != 0) {
-        keys->value[keys->n++] = v->value;
-        keys->are_small &= !stripe_has_texts(c) && v->highest < SMALL_KEYS;
+        add_key(keys, v->value, !stripe_has_texts(c) && v->highest < SMALL_KEYS);
         keys->has_texts |= stripe_has_texts(c);
     } else if (stripe_has_texts(c)) {
         buffer_put(context, stripe_text(v, 0).at, (uint32_t)v->value[0]);
+    }
+}
+
+/* Adds what the pattern reads in a schema's field. The bands tell which fields a row has. */
+static void add_field(struct buffer *context, struct keys *keys, const struct pattern *p,
+                      const struct schema_field *f, const struct stripe_column *c,
+                      const struct stripe_vector *v, const struct bands *without)
+{
+    if (without != NULL && bands_stand_for(without, p, f))
+        return;
+    buffer_put(context, &f, sizeof f);
+    if (v->parts == 0) {
+        add_column(context, keys, c, v);
+        return;
+    }
+    if (without == NULL)
+        add_column(context, keys, &(struct stripe_column){ .kind = WIRE_VARINT }, v);
+    for (const struct stripe_part *part = v->part; part < v->part + v->parts; part++) {
+        const struct schema_field *in = schema_numbered(f, part->column.field);
+
+        if (f->kind == SCHEMA_TIMESTAMP)
+            add_column(context, keys, &part->column, &part->vector);
+        else if (in != NULL && pattern_reads_field(p, in))
+            add_field(context, keys, p, in, &part->column, &part->vector, without);
     }
 }
 
@@ -106,10 +137,11 @@ static void add_columns(struct buffer *context, struct keys *keys, const struct 
 
             if (f == NULL || !pattern_reads_field(p, f))
                 continue;
-            needs_layout |= f->label != SCHEMA_PLAIN;
-        }
-        if (without == NULL || !bands_stand_for(without, c))
+            needs_layout |= without != NULL ? schema_is_list(f) : f->label != SCHEMA_PLAIN;
+            add_field(context, keys, p, f, c, &s->vector[chunk][i], without);
+        } else if (without == NULL || (c->bit & without->fields) == 0) {
             add_column(context, keys, c, &s->vector[chunk][i]);
+        }
     }
     if (needs_layout)
         add_column(context, keys, &s->stripe->column[STRIPE_LAYOUT],
@@ -137,8 +169,7 @@ static int find_keys(struct verdicts *v, const struct scan *s, unsigned chunk, u
     if ((ret->n > 1 || !ret->are_small) && v->bands.n > 0) {
         add_columns(&context, ret, s, chunk, fields, &v->bands);
         bands_find(&v->bands, s, chunk, v->band);
-        ret->value[ret->n++] = v->band;
-        ret->are_small &= v->bands.keys <= SMALL_KEYS;
+        add_key(ret, v->band, v->bands.keys <= SMALL_KEYS);
     }
     v->next_context = v->context;
     v->context = context;

@@ -236,9 +236,11 @@ static bool put_times(struct column_vector *v, const struct body_cell *cell, uin
     struct body_time t;
 
     for (uint32_t i = 0; i < n; i++) {
-        if (!body_time(cell[i], &t) || (in_ns && !ns_of(t, &to[i])))
+        if (cell[i].data == body_in_ns)
+            to[i] = (int64_t)(in_ns ? cell[i].number : cell[i].number / 1000);
+        else if (!body_time(cell[i], &t) || (in_ns && !ns_of(t, &to[i])))
             return false;
-        if (!in_ns)
+        else if (!in_ns)
             to[i] = us_of(t);
     }
     return true;
@@ -270,7 +272,7 @@ static bool put_words(struct column_vector *v, const struct body_cell *cell, uin
         const uint64_t number = cell[i].number;
         const bool is_small = number < sizeof small / sizeof *small;
 
-        if (body_is_null(f, cell[i])) {
+        if (cell[i].data == NULL) {
             word[i] = cell[i];
         } else if (is_small && small[number].data != NULL) {
             word[i] = small[number];
@@ -293,14 +295,14 @@ static bool put_usual(struct column_vector *v, uint32_t row, const struct body_c
 {
     const struct schema_field *f = v->column->field;
 
-    if (f->depth > 1 || !column_make_room(v, row, n) ||
+    if (!column_make_room(v, row, n) ||
         !(f->kind == SCHEMA_ENUM        ? put_words(v, cell, n)
           : f->kind == SCHEMA_TIMESTAMP ? put_times(v, cell, n, in_ns)
           : f->wire == WIRE_LENGTH      ? put_texts(v, cell, n)
                                         : put_numbers(v, cell, n)))
         return false;
     v->length += n;
-    for (uint32_t i = 0; f->label == SCHEMA_OPTIONAL && i < n; i++)
+    for (uint32_t i = 0; (f->label == SCHEMA_OPTIONAL || f->depth > 1) && i < n; i++)
         if (cell[i].data == NULL)
             column_set_null(v, row + i);
     return true;
@@ -308,15 +310,14 @@ static bool put_usual(struct column_vector *v, uint32_t row, const struct body_c
 
 /* Returns whether the value fits its schema and its column. */
 static bool put_cell(struct event_batch *b, struct column_vector *v, uint32_t row,
-                     struct body_cell of_top)
+                     struct body_cell cell)
 {
-    struct body_check check = { 0 };
-    const struct body_node n = body_field(&check, v->column->field, of_top);
-
     b->far_time = NULL;
-    if (n.field != NULL)
-        put_field(b, v, row, n.cell);
-    return check.fault == BODY_FITS && b->far_time == NULL;
+    if (!body_check_field(&(struct body_check){ 0 }, v->column->field, cell))
+        return false;
+    if (cell.data != NULL)
+        put_value(b, v, row, cell);
+    return b->far_time == NULL;
 }
 
 void event_batch_put_bodies(struct event_batch *b, const struct event_vectors *events,
@@ -328,14 +329,12 @@ void event_batch_put_bodies(struct event_batch *b, const struct event_vectors *e
     assert(events->type < SETTINGS_TYPES);
     for (struct column_vector *v = b->first_field[events->type]; v != NULL; v = next_field(b, v)) {
         assert(schema_is_scalar(v->column->field));
-        events->body(events, schema_top(v->column->field), from, n, cell);
+        events->body(events, v->column->field, from, n, cell, is_misfit);
         if (put_usual(v, row, cell, n, b->rows.schema.nanoseconds))
             continue;
-        for (uint32_t i = 0; i < n; i++) {
-            if (!put_cell(b, v, row + i, cell[i]) && !is_misfit[i]) {
-                is_misfit[i] = true;
-                b->misfits++;
-            }
-        }
+        for (uint32_t i = 0; i < n; i++)
+            is_misfit[i] |= !put_cell(b, v, row + i, cell[i]);
     }
+    for (const bool *at = is_misfit; (at = memchr(at, true, (size_t)(is_misfit + n - at))); at++)
+        b->misfits++;
 }
