@@ -442,8 +442,9 @@ def test_bodies(commit: str) -> None:
     home, expected = unpacked(commit, "bodies")
     with kept_node(home, 1) as node:
         holds(node, expected)
-        assert lines(node, "query", "--count", "--where",
-                     '{"execution.qty": [{"numeric": [">=", 300]}]}') == [{"events": 100}]
+        for pattern in ('{"execution.qty": [{"numeric": [">=", 300]}]}',
+                        '{"execution.leg.price": [{"numeric": [">", 387]}]}'):
+            assert lines(node, "query", "--count", "--where", pattern) == [{"events": 100}]
 
 
 @released("flows.tar.xz")
