@@ -109,6 +109,8 @@ struct cluster_common {
     /* The node has applied all that was committed at this monotonic time. 0: no such time is known.
      * UINT64_MAX: the node can have no peers, so it is always current. */
     _Atomic uint64_t current_ns;
+    /* Read by cluster_knows_types(). 0: the node can have no peers, and needs no lease. */
+    _Atomic uint64_t types_until_ns;
     /* Since when the node neither leads nor hears a leader (monotonic), or 0. */
     _Atomic uint64_t leaderless_ns;
     /* An event with a timestamp above that is never looked up on the disk. */
@@ -133,6 +135,16 @@ struct cluster_link {
 static inline struct cluster_common *cluster_common(struct cluster_link *l)
 {
     return &(l - l->number)->common;
+}
+
+/* Does the node have every change of a schema or of a type's name that was acknowledged before this
+ * monotonic time? If not, it must refuse nothing for good because of them (node/type_lease.h). */
+#define CLUSTER_TYPE_LEASE_NS UINT64_C(4000000000)
+static inline bool cluster_knows_types(const struct cluster_common *c, uint64_t now_ns)
+{
+    const uint64_t until_ns = c->types_until_ns;
+
+    return until_ns == 0 || now_ns < until_ns;
 }
 
 /* The last two of CLUSTER_LINKS_MAX links share their bits with the first two. */
@@ -586,7 +598,11 @@ int cluster_ask_node_while(struct cluster *c, uint16_t node, const sluice_v1_Nod
 int cluster_members(struct cluster *c, uint64_t timeout_ns,
                     sluice_v1_Member member[CLUSTER_MEMBERS_MAX],
                     sluice_v1_NodeReply ret[CLUSTER_MEMBERS_MAX]);
-/* The same for any request. The reply of a member that does not answer it has a sentence. */
+/* Must come before a change of a schema or of a type's name is acknowledged. Waits until each
+ * member has applied all that this node has, or can have no lease from before. Returns 0, or a
+ * negative errno and a sentence. */
+int cluster_spread_types(struct cluster *c, char sentence[LOG_ERROR_BYTES]);
+/* As cluster_members(), for any request. A member that does not answer it has a sentence. */
 int cluster_ask_all(struct cluster *c, const sluice_v1_NodeRequest *request, uint64_t timeout_ns,
                     sluice_v1_Member member[CLUSTER_MEMBERS_MAX],
                     sluice_v1_NodeReply ret[CLUSTER_MEMBERS_MAX]);

@@ -6,6 +6,7 @@
 #include <assert.h>
 
 #include "cluster/node/node_call.h"
+#include "cluster/node/type_lease.h"
 #include "cluster/peers/peer.h"
 #include "cluster/peers/peer_delay.h"
 #include "cluster/raft/consensus.h"
@@ -13,7 +14,7 @@
 
 /* An answer that was long on its way makes that clock seem behind. */
 #define ANSWER_NS LOG_TIME_NEAR_NS
-#define HURRY_NS  (50 * NS_PER_MS) /* between the calls that lag_awaits() */
+#define HURRY_NS  (50 * NS_PER_MS) /* between the calls that is_awaited() wants */
 
 static void take_clock(struct cluster *c, const sluice_v1_NodeStatus *s)
 {
@@ -49,6 +50,7 @@ static void on_timed_answer(void *arg, const struct peer_answer *a)
 
         lag_note_answer(d->c, (uint16_t)s->node, s->term,
                         s->leader == s->node ? s->commit_index : 0, d->called_ns / NS_PER_MS);
+        type_lease_note(d->c, s, d->called_ns);
         peer_delay_measure(d, is_busy(d->c, s));
         if (d->last.round_trip_ns <= ANSWER_NS)
             take_clock(d->c, s);
@@ -73,11 +75,12 @@ static int ask(struct cluster *c, uint16_t node)
     return e;
 }
 
-static bool is_awaited(struct cluster *c, uint16_t node)
+static bool is_awaited(struct cluster *c, uint16_t node, uint64_t now_ns)
 {
     const struct peer_delay *d = peer_delay_of(c->peers, node);
 
-    return d != NULL && d->called_ns == 0 && lag_awaits(c, node);
+    return d != NULL && d->called_ns == 0 &&
+           (lag_awaits(c, node) || (type_lease_is_wanted(c, now_ns) && type_lease_awaits(c, node)));
 }
 
 int clocks_turn(struct cluster *c, uint64_t now_ns)
@@ -87,7 +90,9 @@ int clocks_turn(struct cluster *c, uint64_t now_ns)
     struct member member[CLUSTER_MEMBERS_MAX];
     int n, asked = 0;
 
-    if (!is_due && (!lag_is_in_doubt(c) || now_ns < silence->ask_ns))
+    type_lease_turn(c, now_ns);
+    if (!is_due &&
+        (now_ns < silence->ask_ns || !(lag_is_in_doubt(c) || type_lease_is_wanted(c, now_ns))))
         return 0;
     silence->ask_ns = now_ns + HURRY_NS;
     if (is_due) {
@@ -97,7 +102,7 @@ int clocks_turn(struct cluster *c, uint64_t now_ns)
     n = c->peers != NULL && c->log != NULL ? consensus_newest_members(c, member) : 0;
     assert(n <= (int)CLUSTER_MEMBERS_MAX);
     for (int i = 0; i < n; i++) {
-        if (member[i].node != c->config.node && (is_due || is_awaited(c, member[i].node)))
+        if (member[i].node != c->config.node && (is_due || is_awaited(c, member[i].node, now_ns)))
             asked += ask(c, member[i].node) == 0;
     }
     return asked;

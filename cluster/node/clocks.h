@@ -1,7 +1,7 @@
 /*
  * clocks.h - asks the other members what their clocks show, for raft/log_time.h. It asks for their
  * status, which all releases answer. The same calls measure the links for peers/peer_delay.h,
- * and show raft/lag.c how far this node is behind after a silence.
+ * show raft/lag.c how far this node is behind after a silence, and renew the lease of type_lease.h.
  *
  * Thread: the node's.  Errors: a member that does not answer is asked again.
  */

@@ -562,8 +562,10 @@ int cluster_start(struct cluster **ret, const struct cluster_config *config,
     c->wake.fd = -1;
     c->loop = calloc(1, sizeof *c->loop);
     e = c->loop != NULL ? wake_open(&c->wake) : -ENOMEM;
-    if (e == 0 && config->links > 0)
+    if (e == 0 && config->links > 0) {
         cluster_common(config->link)->wake = &c->wake;
+        cluster_common(config->link)->types_until_ns = config->peering != NULL; /* has run out */
+    }
     if (e == 0)
         e = thread_start(&c->thread, "sluice-cluster", cluster_main, c);
     if (e < 0) {

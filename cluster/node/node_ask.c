@@ -22,12 +22,14 @@
 #include "cluster/node/upgrade.h"
 #include "cluster/peers/peer.h"
 
-#define RETRY_NS       (50 * NS_PER_MS) /* until there is a leader again, for example */
-#define FENCED_NS      (3 * NS_PER_S)   /* fenced nodes: for a moment, or for long */
-#define NEXT_ENTRY_NS  (2 * NS_PER_MS)  /* under load, the leader's next entry comes sooner */
-#define BARRIER_NS_MAX (200 * NS_PER_MS)
-#define SETTING_NS_MAX (10 * NS_PER_S)
-#define ENDLESS_NS     (NS_PER_S * 86400 * 20) /* for a call that only its progress limits */
+#define RETRY_NS        (50 * NS_PER_MS) /* until there is a leader again, for example */
+#define FENCED_NS       (3 * NS_PER_S)   /* fenced nodes: for a moment, or for long */
+#define NEXT_ENTRY_NS   (2 * NS_PER_MS)  /* under load, the leader's next entry comes sooner */
+#define BARRIER_NS_MAX  (200 * NS_PER_MS)
+#define SETTING_NS_MAX  (10 * NS_PER_S)
+#define SPREAD_NS       (20 * NS_PER_MS)  /* between the questions whether a change has spread */
+#define LEASE_MARGIN_NS (100 * NS_PER_MS) /* for clocks that run at different rates */
+#define ENDLESS_NS      (NS_PER_S * 86400 * 20) /* for a call that only its progress limits */
 
 /* A request of this process. It is freed by the waiting thread or with the answer, whichever comes
  * later. */
@@ -655,4 +657,40 @@ void node_calls_end(struct cluster *c)
     propose_abandon(c);
     while (c->asks != NULL)
         ask_end(c->asks, -ESHUTDOWN);
+}
+
+static bool all_have_applied(const sluice_v1_NodeReply *reply, int n, uint64_t epoch,
+                             uint64_t index)
+{
+    for (int i = 0; i < n; i++) {
+        const sluice_v1_NodeStatus *s = &reply[i].status;
+
+        if (!reply[i].has_status || s->epoch != epoch || s->applied_index < index)
+            return false;
+    }
+    return n > 0;
+}
+
+int cluster_spread_types(struct cluster *c, char sentence[LOG_ERROR_BYTES])
+{
+    const uint64_t epoch = cluster_epoch(c, 0), index = cluster_commit_index(c);
+    const uint64_t until_ns = clock_monotonic_ns() + CLUSTER_TYPE_LEASE_NS + LEASE_MARGIN_NS;
+    sluice_v1_NodeReply *reply = calloc(CLUSTER_MEMBERS_MAX, sizeof *reply);
+    sluice_v1_Member member[CLUSTER_MEMBERS_MAX];
+    int e = reply != NULL ? 0 : -ENOMEM;
+
+    for (uint64_t now_ns = clock_monotonic_ns(); e == 0 && now_ns < until_ns;
+         now_ns = clock_monotonic_ns()) {
+        const int n = cluster_members(c, until_ns - now_ns, member, reply);
+
+        if (all_have_applied(reply, n, epoch, index))
+            break;
+        nanosleep(&(struct timespec){ .tv_nsec = (long)SPREAD_NS }, NULL);
+        e = cluster_is_over(c) ? -ESHUTDOWN : 0;
+    }
+    if (e < 0)
+        snprintf(sentence, LOG_ERROR_BYTES,
+                 "the change is committed, but other nodes may not have it yet: %s", strerror(-e));
+    free(reply);
+    return e;
 }

@@ -102,6 +102,15 @@ struct promise {
     uint64_t index, term, ms; /* ms 0: there is none */
 };
 
+/* The state of node/type_lease.c. */
+struct type_lease {
+    struct promise awaited, kept;
+    struct term_answer {
+        uint64_t node, term, called_ms;
+    } answer[CLUSTER_MEMBERS_MAX];
+    bool has_news; /* an answer has come since the last turn */
+};
+
 /* A time in which this node has neither heard a leader nor had a turn as one (lag.c). */
 struct silence {
     uint64_t contact_ms; /* the last such message or turn; 0: there was none */
@@ -206,6 +215,7 @@ struct engine {
     struct promise promise; /* of a leader: how far everything was committed */
     struct following following;
     struct silence silence;
+    struct type_lease type_lease;
     struct patience patience;
     uint64_t lacks;    /* this node had confirmed its log to there, and has less; 0: it does not */
     bool has_started;  /* the engine was, once in this process */
@@ -456,6 +466,8 @@ void lag_note_answer(struct cluster *c, uint16_t node, uint64_t term, uint64_t c
 uint64_t lag_ms(const struct cluster *c);
 /* The same, but 0 while the lag is no more than that of a node that keeps up. */
 uint64_t lag_behind_ms(const struct cluster *c);
+/* Has this node applied all that was committed when the promise was made? */
+bool lag_has_kept(const struct cluster *c, const struct promise *p);
 /* Notes, once a turn, whether the log has an entry that this disk has not written yet. */
 void lag_note_disk(struct cluster *c, uint64_t now_ns);
 /* For how long this node's log has not grown, although its leader has committed more; 0: it does.

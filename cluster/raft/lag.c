@@ -25,7 +25,7 @@
 #define HEARTBEATS_MISSED   2ull             /* after so many, a leader counts as silent */
 #define SILENCE_MS          2000u            /* much longer than an election */
 
-static bool is_kept(const struct cluster *c, const struct promise *p)
+bool lag_has_kept(const struct cluster *c, const struct promise *p)
 {
     return p->ms != 0 && c->applied_index >= p->index &&
            consensus_term(c, c->applied_index) >= p->term;
@@ -36,7 +36,7 @@ static uint64_t current_ms(const struct cluster *c)
 {
     const struct promise *p = &c->engine->promise;
 
-    return MAX(c->engine->current_ms, is_kept(c, p) ? p->ms : 0);
+    return MAX(c->engine->current_ms, lag_has_kept(c, p) ? p->ms : 0);
 }
 
 /* One at a time: a node that is behind keeps the one that it is about to reach. */
@@ -46,7 +46,7 @@ static void take_promise(struct cluster *c, struct promise next)
 
     assert(next.ms <= node_now_ns(c) / NS_PER_MS);
     /* That of a newer leader is noted already, though it could not be taken yet. */
-    if (next.term < p->term || (p->ms != 0 && p->term == next.term && !is_kept(c, p)))
+    if (next.term < p->term || (p->ms != 0 && p->term == next.term && !lag_has_kept(c, p)))
         return;
     c->engine->current_ms = current_ms(c);
     *p = next;

@@ -4,15 +4,18 @@ The programs in own_messages/ send one event of the type `news`, and wait for in
 `execution`. Each then sends an execution, the same one again, a body that does not fit, an event of an unknown type,
 and an empty execution. It prints one line for each.
 """
+import contextlib
 import os
 import re
 import subprocess
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 import sluice
 from adapters import LANGUAGES, PACKAGES
+from lag_rig import LaggingCluster
 from programs_rig import addresses, single_node
 from schema_rig import Proto
 from sluice_node import BIN, ROOT, WAIT_S
@@ -47,23 +50,30 @@ def build(language: str, firm: Proto, out: Path, address: str, way: str) -> list
     return ["java", "-ea", "-XX:TieredStopAtLevel=1", "-cp", classes, "Send", address]
 
 
+def begin(command: list[str], stack: contextlib.ExitStack) -> subprocess.Popen[bytes]:
+    """Returns when the program waits for its input."""
+    program = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+    stack.callback(program.kill)
+    assert program.stdout and program.stdout.readline() == b"ACCEPTED\n"
+    return program
+
+
+def finish(program: subprocess.Popen[bytes], language: str, good: Any) -> None:
+    printed = program.communicate(b"\n" + good.SerializeToString() * (language == "c"), WAIT_S)[0].decode()
+    assert program.returncode == 0
+    assert re.fullmatch("ACCEPTED\nDUPLICATE\nBODY_INVALID execution.account is not UTF-8\n"
+                        f"{UNKNOWN[language]} .*nothing.*\nACCEPTED\n", printed), printed
+
+
 @pytest.mark.parametrize("language, way", [(language, way) for language in LANGUAGES for way in WAYS[language]])
 def test_a_running_producer_sends_a_new_type(language: str, way: str, tmp_path: Path) -> None:
     firm = Proto()
     good = firm["firm.Execution"](account="ACC1", qty=2**53 + 1, tags=dict.fromkeys("abcdefgh", "v"))
-    with single_node() as node:
+    with single_node() as node, contextlib.ExitStack() as stack:
         node.set("type.news", "100")
-        command = build(language, firm, tmp_path, addresses(node)[0], way)
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as program:
-            try:
-                assert program.stdout and program.stdout.readline() == b"ACCEPTED\n"
-                firm.register(node)
-                printed = program.communicate(b"\n" + good.SerializeToString() * (language == "c"), WAIT_S)[0].decode()
-            finally:
-                program.kill()
-        assert program.returncode == 0
-        assert re.fullmatch("ACCEPTED\nDUPLICATE\nBODY_INVALID execution.account is not UTF-8\n"
-                            f"{UNKNOWN[language]} .*nothing.*\nACCEPTED\n", printed), printed
+        program = begin(build(language, firm, tmp_path, addresses(node)[0], way), stack)
+        firm.register(node)
+        finish(program, language, good)
         events = sluice.Client(addresses(node)).subscribe(where={"type": ["execution"]}, start="first", end="now")
         assert [(e.id, e.symbol, type(good).FromString(e.body or b"")) for e in events] == [
             ("good", "AAPL", good), ("empty", "AAPL", type(good)())]
@@ -85,3 +95,17 @@ def test_c_fails_a_queued_batch_whose_type_has_lost_its_number(tmp_path: Path) -
                 assert program.communicate(timeout=WAIT_S)[0] == b"ENOENT\n"
             finally:
                 program.kill()
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_producer_leaves_a_node_that_lacks_the_type(language: str, tmp_path: Path) -> None:
+    firm, cluster = Proto(), LaggingCluster("lag-" + language)
+    good = firm["firm.Execution"](account="ACC1", qty=2**53 + 1, tags=dict.fromkeys("abcdefgh", "v"))
+    cluster[1].set("type.news", "100")
+    command = build(language, firm, tmp_path, ",".join(addresses(cluster[3], cluster[1])), WAYS[language][0])
+    with contextlib.ExitStack() as stack:
+        program = begin(command, stack)
+        with cluster.hanging():
+            firm.register(cluster[1])
+            finish(program, language, good)
+    cluster.stop()

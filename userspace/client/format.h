@@ -30,6 +30,8 @@ int sluice_ask_trades(struct sluice_client **ret, const struct sluice_options *o
 const char *sluice_format_mapping(struct sluice_client *c);
 /* The number of a type of the users', as sluice_send_custom() finds it; or an error. */
 int client_await_type(struct sluice_client *c, const char *name, int timeout_ms);
+/* Has the last welcome said that the cluster may have more names? */
+bool client_types_may_be_old(const struct sluice_client *c);
 /* For a type whose name the server lacks: has the last welcome given its number to another type?
  * Then ret gets a sentence that names both. */
 #define CLIENT_CLASH_BYTES 160u

@@ -192,8 +192,9 @@ struct sluice_client {
     uint32_t types;                          /* that the server named there */
     sluice_v1_TypeName type[CLIENT_TYPES_MAX];
     _Atomic bool wants_types; /* a caller waits for the next welcome, so the connection is left */
-    uint64_t types_fresh_ns;  /* until then, a name that the last welcome lacks is unknown */
-    const char *format;       /* format.h; NULL: no mapping is wanted */
+    _Atomic bool types_may_be_old; /* as the last welcome said */
+    uint64_t types_fresh_ns;       /* until then, a name that the last welcome lacks is unknown */
+    const char *format;            /* format.h; NULL: no mapping is wanted */
     char *mapping;
     struct sluice_stats stats;
     _Atomic enum report_stage report_stage; /* only the thread ends REPORT_QUEUED */
@@ -264,6 +265,7 @@ int client_wait(struct sluice_client *c, int timeout_ms, uint64_t deadline);
 
 /* types.c, with the mutex held: the number that the last welcome has for this name, or 0. */
 int client_own_type(const struct sluice_client *c, const char *name);
+void client_take_types(struct sluice_client *c, const sluice_v1_Welcome *w);
 /* client.c: as sluice_send(). The batch is sent only to a server that gives `type` this name. */
 int client_send_named(struct sluice_client *c, const sluice_v1_TypeName *type,
                       const void *const *event, const size_t *event_bytes, size_t n, void *user,

@@ -268,11 +268,7 @@ static int welcome_take(struct sluice_client *c, const struct frame *f)
     c->withdrawn_last = welcome.withdrawn_last;
     if (c->format && !c->mapping && welcome.mapping[0])
         c->mapping = strdup(welcome.mapping);
-    c->types = welcome.types_count;
-    memcpy(c->type, welcome.types, sizeof(c->type));
-    if (c->wants_types)
-        c->types_fresh_ns = clock_monotonic_ns() + CLIENT_TYPES_FRESH_MS * NS_PER_MS;
-    c->wants_types = false;
+    client_take_types(c, &welcome);
     pthread_cond_broadcast(&c->room); /* a caller may wait with a batch that is too large now */
     pthread_mutex_unlock(&c->mutex);
     c->connection.freshness = welcome.freshness;

@@ -187,7 +187,8 @@ struct sluice_custom {
 
 /* As sluice_send(), for n events of the type with this name. timeout_ms includes the wait until a
  * server has named the type. For a name that is new to it, the client connects again, at most once
- * a second. -ENOENT: the cluster has no type of your own with this name. */
+ * a second. -ENOENT: the cluster has no type of your own with this name. If a node may be
+ * behind, the call asks the next one, until its timeout. */
 int sluice_send_custom(struct sluice_client *c, const char *type, const struct sluice_custom *event,
                        size_t n, void *user, int timeout_ms, uint64_t *ret_request)
     SLUICE_SYMBOL(sluice_send_custom);

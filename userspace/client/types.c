@@ -26,6 +26,34 @@ int client_own_type(const struct sluice_client *c, const char *name)
     return 0;
 }
 
+static bool names_or_numbers(const sluice_v1_Welcome *w, const sluice_v1_TypeName *t)
+{
+    for (uint32_t i = 0; i < w->types_count; i++)
+        if (w->types[i].type == t->type || strcasecmp(w->types[i].name, t->name) == 0)
+            return true;
+    return false;
+}
+
+/* A node that is behind does not take back the names that other nodes have given. */
+void client_take_types(struct sluice_client *c, const sluice_v1_Welcome *w)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; w->types_may_be_old && i < c->types; i++)
+        if (!names_or_numbers(w, &c->type[i]) && kept + w->types_count < CLIENT_TYPES_MAX)
+            c->type[kept++] = c->type[i];
+    memcpy(c->type + kept, w->types, w->types_count * sizeof *w->types);
+    c->types = kept + w->types_count;
+    c->types_may_be_old = w->types_may_be_old;
+    if (w->types_may_be_old)
+        c->types_fresh_ns = 0;
+    else if (c->wants_types)
+        c->types_fresh_ns = clock_monotonic_ns() + CLIENT_TYPES_FRESH_MS * NS_PER_MS;
+    c->wants_types = false;
+}
+
+bool client_types_may_be_old(const struct sluice_client *c) { return c->types_may_be_old; }
+
 int client_await_type(struct sluice_client *c, const char *name, int timeout_ms)
 {
     const uint64_t deadline = client_deadline(timeout_ms), now_ns = clock_monotonic_ns();

@@ -13,7 +13,7 @@ from recovery_rig import add_voter
 from rule_rig import lines
 from schema_rig import FIRM, Proto, event, execution
 from sluice_cluster import Cluster
-from sluice_node import ROOT, WORK, Node, free_port, stored, trade, wait_until
+from sluice_node import ROOT, WORK, Node, batch_bytes, free_port, stored, trade, wait_until
 
 FIRST, SECOND = Proto(), Proto(FIRM.replace("qty", "quantity"))
 WHERE = "--type", "execution", "--where", json.dumps({"execution.qty": [101]})
@@ -139,8 +139,9 @@ def test_a_member_without_a_leader_and_a_forced_failover() -> None:
         cluster[n].kill()
     node.start()
     with socket.socket(type=socket.SOCK_DGRAM) as s:
-        s.sendto(event(64, b"\x68\x02", "no bool"), ("127.0.0.1", node.port))
-    wait_until(lambda: b"execution.b" in node.cli("ledger", "--json", code=None).stdout, "the body is refused")
+        s.sendto(event(64, b"\x68\x02", "kept"), ("127.0.0.1", node.port))
+        s.sendto(batch_bytes([event(64, b"\x68\x02", "no bool")], 1, True), ("127.0.0.1", node.port))
+    wait_until(lambda: b"may lack a new type" in node.cli("ledger", "--json", code=None).stdout, "it has to be retried")
     node.pause()
     for n in 4, 5, 6:
         cluster[n].start()
@@ -150,6 +151,7 @@ def test_a_member_without_a_leader_and_a_forced_failover() -> None:
     for m in cluster.running():
         assert decodes(m) and m.json("schema", "show", "execution")["revision"] == 2
     assert stored(node.port, [event(64, b"\x68\x02", "unknown again")]).accepted == 1
+    wait_until(lambda: node.cli("get", "kept", "--source", "oms", code=None).returncode == 0, "the datagram is stored")
     cluster.stop()
 
 

@@ -449,6 +449,8 @@ static void stages_begin(struct worker *w)
     const struct config_stage_ms_max *ms = &w->config->pipeline.stage_ms_max;
     struct stages *s = &w->stages;
 
+    s->admission_next = &w->loop->admission_next;
+    s->common = cluster_common(w->link);
     s->ledger = &w->ledger;
     s->stage_ns_max[STAGE_DECODE] = ms->decode * NS_PER_MS;
     s->stage_ns_max[STAGE_VALIDATE] = ms->validate * NS_PER_MS;

@@ -99,10 +99,15 @@ static int type_of(void *feed, const char *name)
     do {
         pthread_mutex_lock(&f->client_lock);
         type = sluice_type(f->names ?: f->client, name);
+        const bool is_unsure =
+            type == -ENOENT && f->kind->can_wait && client_types_may_be_old(f->names ?: f->client);
+
         pthread_mutex_unlock(&f->client_lock);
         const bool is_refused = type == -ENOTCONN && f->names && sluice_failed(f->names) < 0;
+        const bool has_asked =
+            (is_refused || is_unsure || (type == -ENOENT && may_ask)) && names_renew(f);
 
-        if ((is_refused || (type == -ENOENT && may_ask)) && names_renew(f))
+        if (has_asked || is_unsure)
             type = -ENOTCONN;
         may_ask = false;
     } while (type == -ENOTCONN && cluster_await(f));

@@ -13,7 +13,7 @@ import socket
 import ssl
 import time
 import weakref
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from typing import Any, NamedTuple, TypeVar
 from urllib.parse import urlsplit
 
@@ -207,18 +207,34 @@ class Cluster:
         self.written = (0, 0)  # the epoch and index of the latest record with a receipt
         self.timeouts: dict[Address, tuple[int, float]] = {}  # of recent connects: their count, and the last one's time
         self.asked_types: tuple[float, dict[str, int]] = -TYPES_FRESH_S, {}  # when, and the answer
+        self.types_may_be_old = False  # as that answer said
 
-    def fresh_types(self, may_wait: bool) -> dict[str, int]:
+    def ask_types(self) -> dict[str, int]:
         """The users' types as a node has them now, because only a new connection is told. Empty in an outage."""
-        if not 0 <= time.monotonic() - self.asked_types[0] < TYPES_FRESH_S:
+        types: dict[str, int] = {}
+        self.types_may_be_old = False
+        with contextlib.suppress(OSError, Error):
+            with contextlib.closing(self.events.first(lambda at: Connection(self, at))) as greeted:
+                types = greeted.type_numbers()
+                if greeted.types_may_be_old:
+                    self.events.leave(greeted.address)
+        self.asked_types = time.monotonic(), types
+        return types
+
+    def fresh_types(self, may_wait: bool, needed: Collection[str]) -> dict[str, int]:
+        """A recent result of ask_types(). It lacks a needed name only if a node that is not behind has said so."""
+        patience = Patience(self.events, self.retry)
+        while True:
+            asked_at, types = self.asked_types
+            is_recent = 0 <= time.monotonic() - asked_at < TYPES_FRESH_S
+            lacking = [name for name in needed if name not in types and self.types_may_be_old]
+            if is_recent and not lacking:
+                return types
             if not may_wait:
                 raise BlockingIOError
-            types = {}
-            with contextlib.suppress(OSError, Error):
-                with contextlib.closing(self.events.first(lambda at: Connection(self, at))) as greeted:
-                    types = greeted.type_numbers()
-            self.asked_types = time.monotonic(), types
-        return self.asked_types[1]
+            if is_recent:
+                patience.wait(f"the node is behind or has no leader, and does not know the type {lacking[0]!r}")
+            self.ask_types()
 
     def note_refusal(self, error: Error, history: bool = False, reads: bool = False) -> None:
         """Raises the error, unless it is to be retried. A right that the client has never had is not worth a wait."""
@@ -307,6 +323,7 @@ class Connection:
         self.freshness: bytes = dict(welcome).get(13, b"")  # only for a connection that reads
         names = [dict(pb.fields(value)) for field, value in welcome if field == 7]
         self.types: dict[int, str] = {name[1]: name[2].decode() for name in names}
+        cluster.types_may_be_old = self.types_may_be_old = bool(dict(welcome).get(16))
         cluster.asked_types = cluster.asked_types[0], self.type_numbers()  # an older answer no longer counts
         cluster.accepted.add((history, reads))
         cluster.is_refusal_logged = False

@@ -35,6 +35,7 @@ from ._signals import Watches
 
 Given = Event | Mapping[str, Any] | bytes
 SIGNAL_S = 5.0  # below the 10 seconds after which Docker sends SIGKILL
+ASK_AGAIN_S = 0.05  # about a type, after the answer of a node that is behind
 EXIT_THREAD = "sluice-exit"
 unclosed: set["Producer"] = set()
 killer = 0  # the thread that waits for the receipts after a signal, and then kills the process
@@ -246,7 +247,9 @@ class Outbox(Sender):
                 self.ask_types()
 
     def ask_types(self) -> None:
-        if types := self.cluster.fresh_types(True):
+        if self.cluster.types_may_be_old:  # the caller asks again until its time is up
+            time.sleep(ASK_AGAIN_S)
+        if types := self.cluster.ask_types():
             self.rules.set_own_types(types)
         with self.lock:
             self.wants_types = False

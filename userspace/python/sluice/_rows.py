@@ -106,7 +106,7 @@ class Rules:
     hidden: HiddenBars | None = None
     skips_placeholders: bool = True
     repeats_rows: bool = True  # after a rollback, as `send` does
-    fresh_types: Callable[[bool], Mapping[str, int]] = lambda may_wait: {}  # as Cluster.fresh_types()
+    fresh_types: Callable[[bool, list[str]], Mapping[str, int]] = lambda may_wait, needed: {}  # Cluster.fresh_types()
 
     def __post_init__(self) -> None:
         self.salt = secrets.token_bytes(16) if self.random_ids else b""
@@ -127,9 +127,9 @@ class Rules:
         number = self.own_types.get(head.type_name, head[1])
         return head if number == head[1] else with_name(pb.number(1, number) + head[2:], head.type_name)
 
-    def is_own_type(self, name: str) -> bool:
+    def is_own_type(self, name: str, is_needed: bool = True) -> bool:
         """Asks a node about a name that is new, because the type may have been named after the connect."""
-        if name not in self.own_types and name in (types := self.fresh_types(MAY_WAIT.get())):
+        if name not in self.own_types and name in (types := self.fresh_types(MAY_WAIT.get(), [name] * is_needed)):
             self.set_own_types(types)
         return name in self.own_types
 
@@ -175,7 +175,8 @@ class Rules:
             if member is None and are_copies and name == "schema_error":
                 continue
             if member is None and (are_copies or self.other_columns != "keep"):
-                if name in self.own_types or ((are_copies or "." in name) and self.is_own_type(name.split(".")[0])):
+                if name in self.own_types or ((are_copies or "." in name)
+                                              and self.is_own_type(name.split(".")[0], is_needed=False)):
                     member = DECODED + name
             if member is None or (member in ADDED and not are_copies):
                 if member is None and column not in self.rename:

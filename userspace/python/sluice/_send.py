@@ -283,7 +283,8 @@ class Pipeline(abc.ABC):
             if not self.connection:
                 self.connection = self.cluster.events.first(lambda at: Connection(self.cluster, at, self.history))
             while self.waiting and self.has_window() and not self.trouble:
-                batch = self.with_numbers(self.waiting.popleft(), self.connection)
+                batch = self.with_numbers(self.waiting[0], self.connection)
+                self.waiting.popleft()
                 if not batch.rows:
                     continue
                 self.requests += 1
@@ -306,8 +307,8 @@ class Pipeline(abc.ABC):
         if Named not in map(type, batch.events):
             return batch
         numbers, out = connection.type_numbers(), Batch([], [], batch.is_repeated)
-        if any(isinstance(event, Named) and event.type_name not in numbers for event in batch.events):
-            if fresh := self.cluster.fresh_types(True):  # the type may have been named after the connect
+        if lacking := {e.type_name for e in batch.events if isinstance(e, Named) and e.type_name not in numbers}:
+            if fresh := self.cluster.fresh_types(True, lacking):  # the type may have been named after the connect
                 numbers, connection.types = fresh, {number: name for name, number in fresh.items()}
         for row, event in zip(batch.rows, batch.events):
             if isinstance(event, Named) and event.type_name not in numbers:

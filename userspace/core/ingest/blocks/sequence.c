@@ -52,6 +52,7 @@ static uint64_t events_shed(const struct worker *w)
         REASON(STOPPING),
         REASON(STAGE_TIMEOUT),
         REASON(RATE_LIMITED),
+        REASON(NOT_LEADER),
         REASON(REGION_UNREACHABLE),
         REASON(PAUSED),
         REASON(SOURCE_NOT_PERMITTED),

@@ -21,6 +21,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/param.h>
 
 #include "base/clock.h"
@@ -281,7 +282,23 @@ static void long_event_find(const struct worker *w, struct http_exchange *x, uin
 }
 
 /* For form.type_of. */
-static int type_of(void *arg, const char *name) { return settings_type(arg, name); }
+static int type_of(void *worker, const char *name)
+{
+    struct worker *w = worker;
+    const int type = settings_type(&w->stages.admission->settings, name);
+
+    w->http->lacks_type |= type < 0 && strcasecmp(name, "bar") != 0;
+    return type;
+}
+
+/* Has the cluster perhaps named a type for whose name the body, or an event in it, is refused? */
+static bool may_lack_type(const struct worker *w)
+{
+    const struct http_events *e = &w->http->events;
+
+    return w->http->lacks_type && (e->status != 0 || e->unreadable != NULL) &&
+           !event_types_are_current(&w->stages);
+}
 
 /* Reads the body's events. Returns the fence that their block must carry, or 0 for none. */
 static uint64_t body_parse(struct worker *w, struct connection *c, struct http_exchange *x)
@@ -311,9 +328,11 @@ static uint64_t body_parse(struct worker *w, struct connection *c, struct http_e
         snprintf(w->http->events.error, sizeof w->http->events.error, "%s", error);
         return 0;
     }
+    w->http->lacks_type = false;
     http_events_read(w->http->reader, &form, in + x->body_at, x->body_end - x->body_at, key,
-                     type_of, (void *)(uintptr_t)&w->stages.admission->settings, w->blocks->slices,
-                     BATCH_EVENTS_MAX, &w->http->events);
+                     type_of, w, w->blocks->slices, BATCH_EVENTS_MAX, &w->http->events);
+    if (may_lack_type(w))
+        w->http->events = (struct http_events){ .status = 503, .error = REFUSED_TYPES_OLD };
     return form.mapping != NULL && w->http->events.status == 0
                ? http_trades_fence(w, c, &form, form.source != source)
                : 0;

@@ -93,6 +93,7 @@ static void send_welcome(struct worker *w, struct connection *c, const sluice_v1
         snprintf(m.mapping, sizeof m.mapping, "%s", format->text);
     if (hello->types_wanted)
         put_types(&m, &w->stages.admission->settings);
+    m.types_may_be_old = hello->types_wanted && !event_types_are_current(&w->stages);
     n = frame_put_welcome(frame, sizeof frame, &m);
     assert(n > 0);
     connection_write(w, c, frame, (size_t)n);

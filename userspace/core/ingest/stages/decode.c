@@ -608,11 +608,17 @@ static unsigned event_decode(struct event *ev)
     return event_rest(ev, w, seen);
 }
 
-/* Types without a name count as 0, with any number. */
-static uint8_t type_counted(const struct stages *s, unsigned type)
+/* A type without a name counts as 0, and validate refuses it. Returns the decoder's reason, or one
+ * to retry if the cluster may have named the type. */
+__attribute__((noinline)) static unsigned type_forget(const struct stages *s, struct event *ev,
+                                                      unsigned reason)
 {
-    assert(type < LEDGER_TYPES);
-    return s->admission->settings.known[type] ? (uint8_t)type : 0;
+    const bool is_own = ev->type >= SETTINGS_CUSTOM_MIN;
+
+    ev->type = 0;
+    return reason == REASON(REASON_NONE) && is_own && !event_types_are_current(s)
+               ? REASON(NOT_LEADER)
+               : reason;
 }
 
 size_t decode_run(struct stages *s, struct event *ev, size_t n)
@@ -632,7 +638,9 @@ size_t decode_run(struct stages *s, struct event *ev, size_t n)
         } else {
             reason = event_decode(&ev[i]);
         }
-        ev[i].type = type_counted(s, ev[i].type);
+        assert(ev[i].type < LEDGER_TYPES);
+        if (!s->admission->settings.known[ev[i].type])
+            reason = type_forget(s, &ev[i], reason);
 #ifdef PLANT_LEDGER_MISCOUNT
         if (reason != REASON(FIELD_REPEATED))
 #endif

@@ -11,6 +11,7 @@
 #include <assert.h>
 
 #include "base/clock.h"
+#include "cluster/cluster.h"
 #include "ingest/stages/admission.h"
 #include "ingest/stages/limits.h"
 
@@ -24,6 +25,7 @@ static bool reason_is_refusal(unsigned reason)
     case REASON(STAGE_TIMEOUT):
     case REASON(SAMPLED_OUT):
     case REASON(RATE_LIMITED):
+    case REASON(NOT_LEADER):
     case REASON(REGION_UNREACHABLE):
     case REASON(PAUSED):
     case REASON(SOURCE_NOT_PERMITTED):
@@ -45,6 +47,13 @@ void event_refuse(struct stages *s, struct event *ev, unsigned reason)
     else
         s->ledger->invalid[ev->type]++;
     LEDGER_REASON(s->ledger, reason)++;
+}
+
+/* The lease is about what the node has applied, and this worker may not have taken that yet. */
+bool event_types_are_current(const struct stages *s)
+{
+    return s->common == NULL || (cluster_knows_types(s->common, clock_monotonic_ns()) &&
+                                 *s->admission_next == s->admission);
 }
 
 /* Returns a kind of bucket that no other worker, policy or live datagram uses. */

@@ -71,8 +71,9 @@ struct event {
     };
 };
 
-struct admission;  /* admission.h */
-struct calendars;  /* enrich.h */
+struct admission; /* admission.h */
+struct calendars; /* enrich.h */
+struct cluster_common;
 struct identities; /* net/auth/identities.h */
 struct in6_addr;
 struct limits; /* limits.h */
@@ -82,7 +83,9 @@ enum rates { RATES_DECIDE_EACH, RATES_TAKE_ALL, RATES_REFUSE_ALL };
 
 /* The state of one worker's stages. One thread. */
 struct stages {
-    const struct admission *admission; /* swapped between runs */
+    const struct admission *admission;                     /* swapped between runs */
+    const struct admission *_Atomic const *admission_next; /* the one that the next turn takes */
+    const struct cluster_common *common;                   /* NULL: there is no cluster */
     struct limits *limits;
     struct identities *identities; /* NULL: every sender may write every source */
     uint32_t sender;               /* of the events that come now: sender.c ... */
@@ -128,6 +131,10 @@ enum stage { STAGE_DECODE, STAGE_VALIDATE, STAGE_ENRICH, STAGE_BATCH, STAGE_N };
  * STOPPING, REGION_UNREACHABLE and STAGE_TIMEOUT, as refused. decode has counted it as decoded
  * before. */
 void event_refuse(struct stages *s, struct event *ev, unsigned reason);
+
+/* May a refusal that follows from a schema or from the types' names be final? To be asked after
+ * they were read. See docs/design/schemas.md#a-node-that-lags. */
+bool event_types_are_current(const struct stages *s);
 
 /* If ev is a book whose sender may try again, the request's further books are refused with it. */
 static inline void event_hold_books(struct stages *s, const struct event *ev, unsigned reason)

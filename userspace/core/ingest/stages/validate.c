@@ -26,6 +26,7 @@
  *   bar          has a length, and its high is not below its low. Open and close may lie outside:
  *                vendors take them from auctions and settlements.
  *   custom       its body fits the schema of its type, if there is one (schema/body.h).
+ *                A node that may lack a change of it refuses nothing for good.
  *   enrichment   absent, because only Sluice sets it.
  *   bytes        at most event.bytes_max; a deep order book may have more.
  *   upgrade      nothing in it that a member of the cluster may not know.
@@ -250,6 +251,18 @@ static unsigned timestamp_check(const struct settings *c, const struct event *ev
                                                                    : REASON(REASON_NONE);
 }
 
+/* The body does not fit this node's schema, but may fit a later one. The sender of a plain datagram
+ * cannot be asked to retry, so its event is kept, and readers check the body. */
+__attribute__((noinline)) static unsigned misfit_check(const struct stages *s,
+                                                       const struct event *ev)
+{
+    if (event_types_are_current(s))
+        return REASON(BODY_INVALID);
+    if (ev->request != REQUEST_NONE)
+        return REASON(NOT_LEADER);
+    return timestamp_check(&s->admission->settings, ev, ev->receive_time_ns, s->history);
+}
+
 static unsigned event_check(const struct stages *s, struct event *ev)
 {
     const struct settings *c = &s->admission->settings;
@@ -275,7 +288,7 @@ static unsigned event_check(const struct stages *s, struct event *ev)
     if (ev->traceparent.bytes != 0 && ev->traceparent.bytes != TRACE_BYTES)
         return REASON(VALUE_OUT_OF_RANGE);
     if (!detail_valid(ev))
-        return ev->type >= SETTINGS_CUSTOM_MIN ? REASON(BODY_INVALID) : REASON(VALUE_OUT_OF_RANGE);
+        return ev->type >= SETTINGS_CUSTOM_MIN ? misfit_check(s, ev) : REASON(VALUE_OUT_OF_RANGE);
     return timestamp_check(c, ev, ev->receive_time_ns, s->history);
 }
 

@@ -101,6 +101,8 @@ void refused_event(struct worker *w, const struct origin *from, const struct eve
         snprintf(message, sizeof message, "the event " REFUSED_TOO_LONG, ev->raw.bytes, bytes_max);
     if (ev->reason == REASON(BODY_INVALID))
         body_sentence(message, ev->custom.check.fault, ev->custom.check.field);
+    if (ev->reason == REASON(NOT_LEADER))
+        snprintf(message, sizeof message, REFUSED_TYPES_OLD);
     if (ev->reason == REASON(TYPE_UNKNOWN) && ev->type >= SETTINGS_CUSTOM_MIN)
         snprintf(message, sizeof message,
                  "type %u has no name: `sluice schema set` or `sluice config set` gives it one",

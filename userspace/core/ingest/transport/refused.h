@@ -18,6 +18,7 @@ void refused_event(struct worker *w, const struct origin *from, const struct eve
 
 /* A longer event is refused as DECODE_BOUNDS, and this sentence says so. */
 uint32_t refused_bytes_max(const struct worker *w);
-#define REFUSED_TOO_LONG "has %u bytes, and the setting event.bytes_max allows %u"
+#define REFUSED_TYPES_OLD "this node may lack a new type or schema: try again, or another node"
+#define REFUSED_TOO_LONG  "has %u bytes, and the setting event.bytes_max allows %u"
 
 #endif

@@ -96,6 +96,7 @@ static int tcp_put(struct target *t, const struct event_out *event)
 
     if (rc != CLI_OK || name == NULL)
         return rc ?: send_put(t, event);
+    send_tcp_await_type(s->tcp, name);
     there = client_await_type(s->tcp->client, name, 0);
     if (there < 0 && client_type_clashes(s->tcp->client, type, name, clash))
         return cli_error(CLI_REFUSED, "%s: register %s there first", clash, name);

@@ -476,6 +476,8 @@ void send_tcp_bad_line(struct send_tcp *t, uint64_t ordinal);
 uint64_t send_tcp_stored(struct send_tcp *t);
 /* Finds the number of a type by the server's names, for form.type_of. */
 int send_tcp_type(void *t, const char *name);
+/* If the node lacks this name and may be behind, waits for a current one, until --give-up. */
+void send_tcp_await_type(struct send_tcp *t, const char *name);
 /* The server's epoch, or 0 if it has named none. */
 uint64_t send_tcp_epoch(struct send_tcp *t);
 /* The YAML of options.format_name, or NULL if the server has none. */

@@ -1,5 +1,6 @@
 /*
- * send_format.c - `sluice send --format`: finds the mapping, and reads the input by it.
+ * send_format.c - `sluice send --format`: finds the mapping, and reads the input by it. Finds the
+ * numbers of types, too, which come from the server as a mapping does.
  */
 #include "cli/send/send.h"
 
@@ -7,10 +8,15 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/clock.h"
 #include "cli/common/cli.h"
+#include "cli/send/send_tcp.h"
+#include "client/format.h"
 #include "import/mapping/mapping_set.h"
+
+#define TYPE_STEP_MS 100 /* of the wait for a node that knows the types */
 
 bool send_options_fit_mappings(const struct send_options *o)
 {
@@ -326,4 +332,34 @@ void send_left_out_say(struct send_events *e)
             "sluice send: line %ju: stored without its prices and sizes: %s. `sluice format test` "
             "lists all such lines.\n",
             (uintmax_t)e->place, why);
+}
+
+void send_tcp_await_type(struct send_tcp *t, const char *name)
+{
+    const uint64_t begun_ns = clock_monotonic_ns();
+    const double patience_s = t->options->give_up_s;
+
+    while (!t->has_waited_for_types && client_types_may_be_old(t->client) &&
+           !send_is_interrupted() && client_await_type(t->client, name, TYPE_STEP_MS) == -EAGAIN) {
+        t->has_waited_for_types = !send_tcp_is_outlasting(t) && patience_s > 0 &&
+                                  (double)(clock_monotonic_ns() - begun_ns) > patience_s * 1e9;
+        if (t->has_waited_for_types)
+            cli_error(CLI_NEGATIVE,
+                      "no node can say whether the cluster has the type '%.60s': they are "
+                      "behind, or have no leader",
+                      name);
+    }
+}
+
+int send_tcp_type(void *tcp, const char *name)
+{
+    struct send_tcp *t = tcp;
+    int type = sluice_type(t->client, name);
+
+    if (type == -ENOENT) {
+        send_tcp_await_type(t, name);
+        type = sluice_type(t->client, name);
+    }
+    t->lacks_type |= type < 0 && strcasecmp(name, "bar") != 0;
+    return type;
 }

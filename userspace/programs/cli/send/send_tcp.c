@@ -234,7 +234,7 @@ static int unreachable(struct send_tcp *t, const char *what)
 }
 
 /* A feed cannot be read again, so the time limits begin when the writer has closed its pipe. */
-static bool is_outlasting(struct send_tcp *t)
+bool send_tcp_is_outlasting(struct send_tcp *t)
 {
     const struct send_options *o = t->options;
 
@@ -268,7 +268,7 @@ static bool is_lost(struct send_tcp *t, bool *ret_connected)
     if (ret_connected)
         *ret_connected = t->connected;
     pthread_mutex_unlock(&t->mutex);
-    return !is_outlasting(t) && patience_s > 0 && silence_s > patience_s;
+    return !send_tcp_is_outlasting(t) && patience_s > 0 && silence_s > patience_s;
 }
 
 static bool connection_wait(struct send_tcp *t)
@@ -400,15 +400,6 @@ uint64_t send_tcp_stored(struct send_tcp *t)
 }
 
 const char *send_tcp_format(struct send_tcp *t) { return sluice_format_mapping(t->client); }
-
-int send_tcp_type(void *tcp, const char *name)
-{
-    struct send_tcp *t = tcp;
-    const int type = sluice_type(t->client, name);
-
-    t->lacks_type |= type < 0 && strcasecmp(name, "bar") != 0;
-    return type;
-}
 
 /* Once the cluster has a name for its type, a second start would take the line for an event, and
  * count it among the stored ones. */
@@ -633,7 +624,7 @@ static bool check_gives_up(void *tcp, uint64_t waited_ms)
 
     if (send_is_interrupted() && waited_ms > (may_search ? FINISH_S_MAX * 1000 : FINISH_SILENCE_MS))
         return true;
-    return !is_outlasting(t) && (o->give_up_s > 0 || (is_behind && t->input_fd == NULL)) &&
+    return !send_tcp_is_outlasting(t) && (o->give_up_s > 0 || (is_behind && t->input_fd == NULL)) &&
            waited_s > o->give_up_s + (may_search ? SEARCH_S_MAX : 0) &&
            (!answers || waited_s > o->retry_s);
 }

@@ -54,7 +54,8 @@ struct send_tcp {
     struct send_load *load;                /* NULL for a replay */
     FILE *receipts, *rejects;
     bool history, lacks_type, has_warned, is_checked;
-    bool lacks_leader; /* it has given up for that, which other input meets as NOT_LEADER */
+    bool has_waited_for_types; /* in vain */
+    bool lacks_leader;         /* it has given up for that, which other input meets as NOT_LEADER */
     size_t settled_pairs;
     int receipts_errno; /* the first one; under files_mutex */
     pthread_mutex_t mutex, files_mutex;
@@ -71,6 +72,9 @@ struct send_tcp {
     TAILQ_HEAD(, pending) in_flight; /* in the order of sending */
     uint64_t handed, first_missing; /* ordinals: after the last batch, and of an event not stored */
 };
+
+/* Does the input have to outlast any outage, so that no time limit applies now? */
+bool send_tcp_is_outlasting(struct send_tcp *t);
 
 struct send_compare {
     struct row_check check;

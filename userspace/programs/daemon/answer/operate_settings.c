@@ -230,7 +230,11 @@ static int64_t set(struct settings_call *call, sluice_v1_Setting *change,
     if (index == 0)
         index = check_version(call, change->key, sentence)
                     ?: check_schemas(&call->settings, change, sentence);
-    return index ?: pipeline_commit_setting(call->p, epoch, change, asker, sentence);
+    if (index == 0)
+        index = pipeline_commit_setting(call->p, epoch, change, asker, sentence);
+    if (index > 0 && strncmp(change->key, "type.", strlen("type.")) == 0)
+        return cluster_spread_types(call->p->cluster, sentence) ?: index;
+    return index;
 }
 
 int pipeline_set(struct pipeline *p, const sluice_v1_SettingSetRequest *r,

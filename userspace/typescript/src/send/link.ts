@@ -89,7 +89,7 @@ export class Link {
     if (this.#session.hasProgressed) this.#failures = 0;
     this.#wantsTypes = this.#session.wantsTypes;
     this.#session = undefined;
-    if (this.#wantsTypes || wasFrozen(connection)) {
+    if ((this.#wantsTypes && !connection.welcome.typesMayBeOld) || wasFrozen(connection)) {
       this.#error = reason; // the node is not at fault
     } else {
       this.cluster.avoid(connection);

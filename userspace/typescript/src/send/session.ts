@@ -65,7 +65,8 @@ export class Session {
     private readonly settings: SendSettings,
     wereTypesWanted: boolean,
   ) {
-    this.#typesFreshUntilMs = wereTypesWanted ? clock.nowMs + TYPES_FRESH_MS : -Infinity;
+    const areTypesFresh = wereTypesWanted && !connection.welcome.typesMayBeOld;
+    this.#typesFreshUntilMs = areTypesFresh ? clock.nowMs + TYPES_FRESH_MS : -Infinity;
     this.#epoch = toNumber(connection.welcome.epoch);
     this.#batchEventsMax = connection.welcome.batchEventsMax || 1024;
     this.#batchBytesMax = (connection.welcome.frameBytesMax || 65536) - FRAME_OVERHEAD_BYTES;
@@ -134,7 +135,9 @@ export class Session {
           continue;
         }
         this.wantsTypes = batch.entries.length === 0 && this.#inFlight.size === 0;
-        if (this.wantsTypes) this.connection.close('the client asks for new types');
+        const isBehind = this.connection.welcome.typesMayBeOld;
+        const why = isBehind ? `the node may lack the type '${entry.ownType}'` : 'the client asks for new types';
+        if (this.wantsTypes) this.connection.close(why);
         break;
       }
       if (entry.size > this.#batchBytesMax) {

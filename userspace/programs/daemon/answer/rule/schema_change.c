@@ -264,6 +264,8 @@ int schema_change(struct asked *a)
         free(c->next);
         free(c);
     }
+    if (e == 0 && !a->request->dry_run) /* an unchanged schema may be another operator's new one */
+        e = cluster_spread_types(a->p->cluster, a->error);
     return e == 1 ? asked_refuse(a, -EAGAIN, "other operators are changing schemas, too: ask again")
                   : e;
 }
