@@ -31,6 +31,12 @@ sluice_v1_Freshness freshness_of_cluster(const struct cluster *c, uint64_t now_n
     return freshness_of_link(c->config.link, now_ns);
 }
 
+bool freshness_has_types(const struct cluster *c)
+{
+    assert(c->config.links > 0);
+    return cluster_knows_types(cluster_common(c->config.link), clock_monotonic_ns());
+}
+
 uint64_t freshness_safe_index(const struct cluster *c)
 {
     assert(c->config.links > 0);

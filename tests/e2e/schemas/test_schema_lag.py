@@ -12,7 +12,7 @@ import requests
 
 from lag_rig import LaggingCluster
 from schema_rig import Proto, event
-from sluice_node import WAIT_S, Node, batch_bytes, client_frame, trade, wait_until, wire
+from sluice_node import WAIT_S, Node, batch_bytes, client_frame, stored, trade, wait_until, wire
 
 TEXT = 'syntax = "proto3"; package firm; enum Side { BUY = 0; %s } message Execution { %s qty = 1; Side side = 2; %s }'
 OLD, NEW = TEXT % ("", "int32", ""), TEXT % ("SHORT = 1;", "int64", "string desk = 3;")
@@ -92,3 +92,41 @@ def test_ingest_retries_until_the_node_is_current(cluster: LaggingCluster, tmp_p
             n += 1
             r = s.batch([event(FILL, wide, "load%d" % n), events[2]])
             assert [x.reason for x in r.exceptions if x.position == 1] == [wire.BODY_INVALID]
+
+
+def test_reads_find_names_after_the_barrier(cluster: LaggingCluster) -> None:
+    slow, short = cluster[3], '{"execution": {"side": ["SHORT"]}}'
+
+    def ask(*words: str) -> str:
+        return slow.cli(*words, "--barrier").stdout.decode()
+
+    def get(path: str, **query: str) -> requests.Response:
+        return requests.get("http://%s/%s" % (cluster.http, path), query, timeout=WAIT_S)
+
+    def last_index() -> int:
+        return cluster[1].status().last_index
+
+    with ThreadPoolExecutor(8) as pool:
+        with cluster.hanging():
+            wide = change(cluster)
+            stored(cluster[1].port, [event(EXECUTION, wide, "wide"), event(FILL, wide, "fill")])
+            assert get("subscribe", where=short).status_code == 503
+            with slow.stream(hello=False) as s:
+                s.send(client_frame(1, wire.Hello(protocol=1, reads=True).SerializeToString()) +
+                       client_frame(4, wire.Subscribe(pattern=short).SerializeToString()))
+                assert s.next().HasField("welcome") and s.next().error.code == wire.ERROR_NOT_READY
+            answers = []
+            for question in (lambda: ask("query", "--type", "fill", "--count"),
+                             lambda: ask("query", "--where", short, "--count"),
+                             lambda: ask("tail", "--where", short, "--no-follow", "--json"),
+                             lambda: get("events", type="fill", barrier="true").text,
+                             lambda: get("events", where=short, columns="execution.desk", barrier="true").text,
+                             lambda: get("events", type="execution", format="csv", barrier="true").text):
+                before = last_index()
+                answers.append(pool.submit(question))
+                wait_until(lambda before=before: answers[-1].done() or last_index() > before, "it waits at its barrier")
+        texts = [answer.result() for answer in answers]
+    assert texts[:2] == ["1\n", "1\n"] and json.loads(texts[2])["type"] == EXECUTION
+    assert all("D1" in text for text in texts[3:]), texts
+    assert get("events", type="nothing", barrier="true").status_code == 400
+    wait_until(lambda: get("subscribe", where='{"execution": {"no": [1]}}').status_code == 400, "the refusal is final")

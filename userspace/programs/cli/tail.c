@@ -302,7 +302,7 @@ static int run(struct tail_options *o, struct admin_request *r)
     } else {
         if (r->tail.from_index == 0 && o->no_follow)
             rc = first_index(o, &r->tail.from_index);
-        if (rc == CLI_OK)
+        if (rc == CLI_OK && !q->common.barrier) /* see query_options_end() */
             rc = read_point(&q->common);
     }
     if (rc == CLI_OK)

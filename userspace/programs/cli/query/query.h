@@ -46,7 +46,8 @@ int query_take_source(void *options, const char *name, const char *value);
 int query_take_type(void *options, const char *name, const char *value);
 /* Refuses arguments that are no options. Returns as cli_parse(), whose result rc is. */
 int query_refuse_arguments(const struct query_options *o, int rc);
-/* Checks and combines all options. Returns CLI_OK, or an exit code after an error message. */
+/* Checks and combines all options, and waits for --barrier. Returns CLI_OK, or an exit code after
+ * an error message. */
 int query_options_end(struct query_options *o);
 
 /* query_bars.c: checks the options of bars, after all of them. */

@@ -181,7 +181,7 @@ int query_node(struct query_options *o)
 {
     struct reading r = { .o = o };
     struct admin_request *ask;
-    int rc = read_point(&o->common);
+    int rc = o->common.barrier ? CLI_OK : read_point(&o->common); /* see query_options_end() */
 
     if (rc != CLI_OK)
         return rc;

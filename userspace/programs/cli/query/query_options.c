@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/time/when.h"
+#include "cli/common/read_point.h"
 #include "cli/common/ask.h"
 #include "cli/common/text_file.h"
 #include "cli/common/times.h"
@@ -290,6 +291,8 @@ int query_options_end(struct query_options *o)
         return cli_usage("--barrier and --max-lag-s are for a node, not for --dir");
     type_names_from(o->dir == NULL ? &o->common : NULL);
     rc = read_times(o);
+    if (rc == CLI_OK && o->common.barrier) /* it covers the names of types and fields, too */
+        rc = read_point(&o->common);
     if (rc == CLI_OK && o->dir != NULL)
         rc = schema_dir_from(o->dir, o->common.config);
     if (rc == CLI_OK)

@@ -16,10 +16,8 @@ _Static_assert(ORIGIN_ID_BYTES == COPY_LOG_ID_BYTES, "the same id");
 int origin_fix_end(struct query_options *q, bool is_saved)
 {
     sluice_v1_StatusResponse *status = cli_alloc(sizeof *status);
-    int rc = q->common.barrier ? read_point(&q->common) : CLI_OK;
+    int rc = read_point_status(&q->common, status);
 
-    if (rc == CLI_OK)
-        rc = read_point_status(&q->common, status);
     if (rc == CLI_OK && q->request.as_of_index == 0 && q->request.as_of_ns == 0) {
         /* Without a fixed end, a stale node judges the range itself. */
         if (!status->unconfirmed && (q->common.lag_s_max > 0 || !read_point_is_stale(status)))

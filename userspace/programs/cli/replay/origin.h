@@ -11,7 +11,7 @@
 #define ORIGIN_ID_BYTES 16u
 
 int origin_cluster_id(const struct query_options *q, uint8_t ret[ORIGIN_ID_BYTES]);
-/* Waits for --barrier, and for a restarted node's leader. Then a request without an end gets the
+/* Waits for a restarted node's leader. Then a request without an end gets the
  * last index that the node has committed. If the node does not know that, a request that is saved
  * for a resume is refused. Any other one stays open, and its answer says whether it is complete. */
 int origin_fix_end(struct query_options *q, bool is_saved);

@@ -518,6 +518,11 @@ static sluice_v1_Freshness source_freshness(void *arg, uint64_t now_ns)
     return freshness_of_cluster(((const struct committed *)arg)->cluster, now_ns);
 }
 
+static bool source_knows_types(void *arg)
+{
+    return freshness_has_types(((const struct committed *)arg)->cluster);
+}
+
 static uint64_t source_safe(void *arg)
 {
     return freshness_safe_index(((const struct committed *)arg)->cluster);
@@ -599,6 +604,7 @@ struct record_source committed_source(struct committed *c,
                                    .wait_receipted = source_wait_receipted,
                                    .log_id = source_log_id,
                                    .freshness = source_freshness,
+                                   .knows_types = source_knows_types,
                                    .safe = source_safe,
                                    .kept = source_kept,
                                    .find = source_find,

@@ -63,7 +63,8 @@ struct record_source {
     const uint8_t *(*log_id)(void *arg); /* as cluster_log_id(); any thread */
     /* As freshness_of_cluster(). Never waits; any thread. */
     sluice_v1_Freshness (*freshness)(void *arg, uint64_t now_ns);
-    uint64_t (*safe)(void *arg); /* as freshness_safe_index() */
+    bool (*knows_types)(void *arg); /* as cluster_knows_types(), now. NULL: it does */
+    uint64_t (*safe)(void *arg);    /* as freshness_safe_index() */
     /* Retention has given up the records below this one. Never waits; any thread. */
     uint64_t (*kept)(void *arg);
     /* Finds the event (source, id), without its epoch. Returns 0, -ENOENT, or another negative

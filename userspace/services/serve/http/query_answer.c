@@ -52,6 +52,10 @@ struct query_stream {
     const char *(*type_name)(unsigned type); /* on the slice's thread */
     char doubt[256];                         /* why the answer's book is doubtful, or "" */
     uint64_t lag_ns;                         /* of this node, before the query began */
+    uint64_t asked_ns;                       /* Unix */
+    enum query_route route;
+    bool is_unread;      /* the parameters are read after the barrier, which covers their names */
+    bool has_read_point; /* reach_read_point() has run */
     bool begun;
     bool has_told_misfits;  /* in a header */
     bool missed_read_point; /* the node could not meet the request's barrier or max-lag-s */
@@ -134,6 +138,7 @@ static int reach_read_point(struct query_stream *q)
     char error[ADMIN_ERROR_BYTES] = "no memory for the query";
     int e = -ENOMEM;
 
+    q->has_read_point = true;
     if (!wanted->barrier && wanted->lag_ms_max == 0) {
         q->lag_ns = q->source->lag_ns(q->source->arg);
         return 0;
@@ -181,7 +186,7 @@ static void make_slice(struct query_stream *q)
     const struct admin_source *ask = q->source;
     int e;
 
-    if (!q->begun && reach_read_point(q) < 0) {
+    if (!q->has_read_point && reach_read_point(q) < 0) {
         q->query.result = -EAGAIN;
         return;
     }
@@ -215,6 +220,11 @@ static void make_slice(struct query_stream *q)
 static void slice_run(struct task *t)
 {
     struct query_stream *q = (struct query_stream *)t;
+
+    if (q->is_unread) {
+        q->query.result = reach_read_point(q) < 0 ? -EAGAIN : 0;
+        return;
+    }
     const uint64_t bytes = live_query_bytes(&q->query, export_vector_fields(q->export)) +
                            export_memory_bytes(q->export);
 
@@ -491,6 +501,74 @@ static void finish(struct query_stream *q, struct http_connection *c)
     http_end(c);
 }
 
+static enum http_format accepted(const struct http_connection *c)
+{
+    return http_accepts(c, "application/x-ndjson") ? FORMAT_NDJSON
+           : http_accepts(c, "text/csv")           ? FORMAT_CSV
+           : http_accepts(c, TYPE_ARROW)           ? FORMAT_ARROW
+           : http_accepts(c, TYPE_PARQUET)         ? FORMAT_PARQUET
+                                                   : FORMAT_JSON;
+}
+
+static struct export_options export_options_of(const struct http_output *o)
+{
+    return (struct export_options){
+        .format = o->format == FORMAT_PARQUET ? EXPORT_PARQUET
+                  : o->format == FORMAT_ARROW ? EXPORT_ARROW
+                                              : EXPORT_TEXT,
+        .text = o->shape == EVENT_SHAPE_ENVELOPE   ? ROWS_ENVELOPE
+                : o->shape == EVENT_SHAPE_ORIGINAL ? ROWS_ORIGINAL
+                : o->format != FORMAT_CSV          ? ROWS_JSON
+                : o->verbatim                      ? ROWS_CSV_VERBATIM
+                                                   : ROWS_CSV,
+        .columns = o->has_columns ? o->columns : NULL,
+        .has_decimals = o->has_decimals,
+        .decimals = o->decimals,
+        .times = o->times,
+        .is_array = o->format == FORMAT_JSON,
+    };
+}
+
+/* These two return false after a refusal. */
+static bool open_export(struct query_stream *q, struct http_connection *c)
+{
+    const struct export_options options = export_options_of(&q->output);
+    char error[EXPORT_ERROR_BYTES];
+    const int e = export_open(&q->export, &options, &q->query.request, &q->relay.rows, error);
+
+    if (e < 0)
+        http_refuse(c, e == -EINVAL ? 400 : 503, "%s", error);
+    q->query.log_epoch = q->output.log_epoch;
+    return e >= 0;
+}
+
+static bool read_request(struct query_stream *q, struct http_connection *c)
+{
+    const struct admin_source *ask = q->source;
+    const struct parameters_from from = { c->request.query,
+                                          ask->log.type_names(ask->log.arg),
+                                          q->asked_ns,
+                                          accepted(c),
+                                          ask->expects_other_types != NULL &&
+                                              ask->expects_other_types(ask->arg),
+                                          ask,
+                                          http_body(c) };
+    sluice_v1_QueryRequest *r = &q->query.request;
+    char error[PARAMETERS_ERROR_BYTES];
+
+    q->is_unread = false;
+    if (parameters_query(r, &q->query.watch, &q->output, &from, q->route, error) < 0)
+        http_refuse(c, 400, "%s", error);
+    /* Where nobody expects events of unknown types, such a name is a mistake. */
+    else if (r->other_types_count > 0 && !from.expects_other_types)
+        http_refuse(c, 400, "type takes " PARAMETERS_TYPES);
+    else if (r->withdrawal != 0 && !http_role_check(c, &admin_rows[ADMIN_QUERY_WITHDRAWN]))
+        http_refuse(c, c->access.status, "%s", c->access.error);
+    else
+        return open_export(q, c);
+    return false;
+}
+
 /* Does the next slice wait to be made? */
 static bool wants_task(const struct query_stream *q)
 {
@@ -508,7 +586,7 @@ static void query_work(struct http_stream *s, struct http_connection *c, uint64_
     if (q->has_slice && relay_is_idle(&q->relay)) {
         relay_turn_over(&q->relay);
         q->has_slice = false;
-        if (!q->begun && !begin(q, c))
+        if (q->is_unread && q->query.result == 0 ? !read_request(q, c) : !q->begun && !begin(q, c))
             return;
     }
     if (wants_task(q) && task_may_start(&q->task)) {
@@ -549,52 +627,13 @@ static const struct http_stream_kind query_kind = {
     .close = query_close,
 };
 
-static enum http_format accepted(const struct http_connection *c)
-{
-    return http_accepts(c, "application/x-ndjson") ? FORMAT_NDJSON
-           : http_accepts(c, "text/csv")           ? FORMAT_CSV
-           : http_accepts(c, TYPE_ARROW)           ? FORMAT_ARROW
-           : http_accepts(c, TYPE_PARQUET)         ? FORMAT_PARQUET
-                                                   : FORMAT_JSON;
-}
-
-static struct export_options export_options_of(const struct http_output *o)
-{
-    return (struct export_options){
-        .format = o->format == FORMAT_PARQUET ? EXPORT_PARQUET
-                  : o->format == FORMAT_ARROW ? EXPORT_ARROW
-                                              : EXPORT_TEXT,
-        .text = o->shape == EVENT_SHAPE_ENVELOPE   ? ROWS_ENVELOPE
-                : o->shape == EVENT_SHAPE_ORIGINAL ? ROWS_ORIGINAL
-                : o->format != FORMAT_CSV          ? ROWS_JSON
-                : o->verbatim                      ? ROWS_CSV_VERBATIM
-                                                   : ROWS_CSV,
-        .columns = o->has_columns ? o->columns : NULL,
-        .has_decimals = o->has_decimals,
-        .decimals = o->decimals,
-        .times = o->times,
-        .is_array = o->format == FORMAT_JSON,
-    };
-}
-
 /* Takes q. */
 static void begin_stream(struct http_answerer *a, struct http_connection *c, struct query_stream *q)
 {
-    const struct export_options options = export_options_of(&q->output);
-    char error[EXPORT_ERROR_BYTES];
-    const int e = export_open(&q->export, &options, &q->query.request, &q->relay.rows, error);
-
-    if (e < 0) {
-        http_refuse(c, e == -EINVAL ? 400 : 503, "%s", error);
-        slice_free(&q->task);
-        return;
-    }
     q->task = (struct task){ .all = &a->tasks, .run = slice_run, .free = slice_free };
     q->relay = (struct relay){ .task = &q->task, .full_bytes = FULL_BYTES };
     q->stream.kind = &query_kind;
-    q->lag_ns = UINT64_MAX; /* unknown until the first slice has its memory */
-    q->source = &a->config->source;
-    q->query.log_epoch = q->output.log_epoch;
+    q->lag_ns = UINT64_MAX; /* unknown until the read point is reached */
     q->query.calendars = q->source->calendars;
     http_begin(c, &q->stream);
 }
@@ -612,20 +651,15 @@ void http_answer_slow_event(struct http_answerer *a, struct http_connection *c,
     q->output = *output;
     q->query.is_get = true;
     q->query.get = *get;
-    begin_stream(a, c, q);
+    q->source = &a->config->source;
+    if (open_export(q, c))
+        begin_stream(a, c, q);
+    else
+        slice_free(&q->task);
 }
 
 static void answer(struct http_answerer *a, struct http_connection *c, enum query_route route)
 {
-    const struct admin_source *ask = &a->config->source;
-    const struct parameters_from from = { c->request.query,
-                                          ask->log.type_names(ask->log.arg),
-                                          clock_unix_ns(),
-                                          accepted(c),
-                                          ask->expects_other_types != NULL &&
-                                              ask->expects_other_types(ask->arg),
-                                          ask,
-                                          http_body(c) };
     struct query_stream *q = calloc(1, sizeof *q);
     char error[PARAMETERS_ERROR_BYTES];
 
@@ -633,24 +667,16 @@ static void answer(struct http_answerer *a, struct http_connection *c, enum quer
         http_refuse(c, 503, "no memory for the query");
         return;
     }
-    if (parameters_query(&q->query.request, &q->query.watch, &q->output, &from, route, error) < 0) {
-        http_refuse(c, 400, "%s", error);
+    q->source = &a->config->source;
+    q->route = route;
+    q->asked_ns = clock_unix_ns();
+    /* The parameters of one event are those of the read point, and others are ignored. */
+    q->is_unread =
+        parameters_event(&q->output, c->request.query, error) == 0 && q->output.read_point.barrier;
+    if (q->is_unread || read_request(q, c))
+        begin_stream(a, c, q);
+    else
         slice_free(&q->task);
-        return;
-    }
-    /* Where nobody expects events of unknown types, such a name is a mistake. */
-    if (q->query.request.other_types_count > 0 && !from.expects_other_types) {
-        http_refuse(c, 400, "type takes " PARAMETERS_TYPES);
-        slice_free(&q->task);
-        return;
-    }
-    if (q->query.request.withdrawal != 0 &&
-        !http_role_check(c, &admin_rows[ADMIN_QUERY_WITHDRAWN])) {
-        http_refuse(c, c->access.status, "%s", c->access.error);
-        slice_free(&q->task);
-        return;
-    }
-    begin_stream(a, c, q);
 }
 
 void http_answer_events(struct http_answerer *a, struct http_connection *c)

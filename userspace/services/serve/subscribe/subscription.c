@@ -126,13 +126,18 @@ static unsigned open_membership(struct subscription *s, const struct record_sour
     return 0;
 }
 
-static unsigned open_pattern(struct subscription *s, const char *text, sluice_v1_Error *ret_error)
+static unsigned open_pattern(struct subscription *s, const struct record_source *log,
+                             const char *text, sluice_v1_Error *ret_error)
 {
+    const bool knows_types = log->knows_types == NULL || log->knows_types(log->arg);
     char error[MATCHER_ERROR_BYTES];
     const int e = matcher_init(&s->matcher, text, error);
 
     if (e == -ENOMEM)
         return subscription_fail(ret_error, CODE(NOT_READY), "no memory for the pattern");
+    if (e < 0 && !knows_types)
+        return subscription_fail(ret_error, CODE(NOT_READY),
+                                 "this node may lack a new schema, and cannot take %s", error);
     s->follower.wants_risk = matcher_asks_for_risk(&s->matcher);
     return e == 0 ? 0 : subscription_fail(ret_error, CODE(SUBSCRIPTION), "%s", error);
 }
@@ -242,7 +247,7 @@ unsigned subscription_open(struct subscription **ret, const struct record_source
     s->has_after = request->after[0] != '\0';
     code = request->has_group ? open_membership(s, log, request, ret_error) : 0;
     if (code == 0)
-        code = open_pattern(s, request->pattern, ret_error);
+        code = open_pattern(s, log, request->pattern, ret_error);
     if (code == 0)
         code = open_place(s, log, request, ret_error);
     if (code != 0) {
