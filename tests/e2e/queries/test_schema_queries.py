@@ -517,3 +517,12 @@ def test_a_body_that_expands_beyond_an_events_json_is_shown_raw() -> None:
         row, = query(node)
         expect_equal((body_of(row), row["schemaError"]), (body, "thing has too many values"), "the whole event")
         expect_equal(query(node, "--columns", "thing.e"), [{"thing.e": [{name: 0}] * 8000}], "the field alone")
+
+
+def test_the_table_of_groups_tells_no_value_from_an_empty_text() -> None:
+    firm = Proto('syntax = "proto3"; message M { optional string desk = 1; }')
+    with Node("groups") as node:
+        number = firm.register(node, "m", "M")
+        stored(node.port, [event(number, body, "e%d" % n) for n, body in enumerate([b"", b"", field(1, b"")])])
+        lines = node.cli("query", "--group-by", "m.desk").stdout.decode().splitlines()
+        expect_equal(sorted(line.split() for line in lines), [["1", '""'], ["2", "-"]], "the groups")

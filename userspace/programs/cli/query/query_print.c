@@ -147,7 +147,7 @@ int query_print_count(const struct query_options *o, const sluice_v1_QueryCount 
         return printed();
     }
     group = rows_group(made, what, count, o->times, type_name);
-    if (what == sluice_v1_QueryRequest_What_BY_FIELD && group[0] == '\0')
+    if (what == sluice_v1_QueryRequest_What_BY_FIELD && group[0] == '\0' && !count->has_no_value)
         group = "\"\""; /* which is a value, unlike null */
     printf("%12" PRIu64 "  ", count->events);
     text_plain_print(stdout, group[0] ? group : "-", group[0] ? strlen(group) : 1);
