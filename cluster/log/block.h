@@ -127,12 +127,14 @@ struct block_exception {
     union {
         uint64_t first_index;                   /* DUPLICATE: the place of the first one */
         const struct schema_field *unfit_field; /* BODY_INVALID, which only a worker finds */
+        uint64_t bytes_max; /* DECODE_BOUNDS: the limit that the whole event exceeds, or 0 */
     };
     uint16_t request;  /* index into request[] */
     uint16_t position; /* in the request */
     union {
         uint16_t first_slot;
         uint16_t unfit_fault; /* enum body_fault */
+        bool is_long_body;    /* DECODE_BOUNDS: that limit is the one of Custom.body */
     };
     uint16_t reason; /* enum Reason of wire.proto */
 };

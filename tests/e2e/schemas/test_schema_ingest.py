@@ -78,6 +78,17 @@ def test_refusals() -> None:
         expect('"body_invalid"' in json.dumps(node.ledger()), "the ledger keeps the reason, and balances")
 
 
+def test_too_long() -> None:
+    """the receipt names the limit of the body, or else that of the event"""
+    with Node("long") as node:
+        number = Proto().register(node)
+        with node.stream() as s:
+            r = s.batch([event(number, field(12, b"x" * n), "e") for n in (17000, 16370)])
+        expect_equal([(x.reason, x.detail, x.HasField("first")) for x in r.exceptions],
+                     [(wire.DECODE_BOUNDS, "the body has more than the limit of 16384 bytes", False),
+                      (wire.DECODE_BOUNDS, "the event has more than 16384 bytes (event.bytes_max)", False)], "receipt")
+
+
 def test_each_fault() -> None:
     """and the bodies that only look like one, such as those of a newer producer"""
     firm = Proto("""syntax = "proto3"; import "google/protobuf/timestamp.proto";

@@ -12,6 +12,7 @@
  * Memory:  its lists are filled in the worker's scratch.
  */
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -86,6 +87,12 @@ static void chain(struct ack *ack, const struct block *b)
 
 static uint32_t end_of(const struct block_request *r) { return (uint32_t)r->first + r->events; }
 
+static bool has_detail(const struct block_exception *e)
+{
+    return e->reason == REASON(BODY_INVALID) ||
+           (e->reason == REASON(DECODE_BOUNDS) && e->bytes_max != 0);
+}
+
 /* Lists the exceptions of request r by position. */
 static uint32_t exceptions_fill(struct ack *ack, const struct block *b, uint32_t r)
 {
@@ -110,7 +117,7 @@ static uint32_t exceptions_fill(struct ack *ack, const struct block *b, uint32_t
 
         if (e->reason == 0)
             continue;
-        if (e->reason == sluice_v1_Reason_BODY_INVALID) {
+        if (has_detail(e)) {
             ack->exception[count++] =
                 (struct receipt_exception){ .position = p, .reason = e->reason };
             continue;
@@ -191,7 +198,20 @@ static uint32_t receipt_fill(struct receipt *ret, struct ack *ack, const struct 
     return ret->accepted;
 }
 
-/* Adds the sentences of BODY_INVALID for as long as the receipt stays within the room that its
+/* Returns the sentence's length. */
+static size_t detail_put(char ret[BODY_SENTENCE_BYTES], const struct block_exception *e)
+{
+    if (e->reason == REASON(BODY_INVALID))
+        body_sentence(ret, e->unfit_fault, e->unfit_field);
+    else if (e->is_long_body)
+        snprintf(ret, BODY_SENTENCE_BYTES, EVENT_LONG_BODY, (unsigned)e->bytes_max);
+    else
+        snprintf(ret, BODY_SENTENCE_BYTES, "the event has more than %u bytes (event.bytes_max)",
+                 (unsigned)e->bytes_max);
+    return strlen(ret);
+}
+
+/* Adds the exceptions' sentences for as long as the receipt stays within the room that its
  * request has reserved. That room is for the largest exception of each event, so much is left.
  * If even the first sentence is too long, it loses its beginning. */
 static void details_fill(struct ack *ack, const struct block_request *q, const struct receipt *r)
@@ -204,12 +224,12 @@ static void details_fill(struct ack *ack, const struct block_request *q, const s
         const struct block_exception *e = &ack->by_position[x->position];
         const bool is_first = at == ack->details;
 
-        if (x->reason != sluice_v1_Reason_BODY_INVALID)
+        if (!has_detail(e))
             continue;
         if (is_first)
             room = reserved - frame_put_receipt(NULL, 0, r) - DETAIL_HEAD_BYTES -
                    (q->events > 0 ? RECEIPT_SPARE_BYTES : 0);
-        const ssize_t bytes = (ssize_t)strlen(body_sentence(at, e->unfit_fault, e->unfit_field));
+        const ssize_t bytes = (ssize_t)detail_put(at, e);
 
         room -= DETAIL_HEAD_BYTES;
         if (bytes > room && (!is_first || room < DETAIL_BYTES_MIN))

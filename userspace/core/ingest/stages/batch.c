@@ -15,6 +15,7 @@
 
 #include "base/clock.h"
 #include "cluster/log/block_lean.h"
+#include "ingest/stages/admission.h"
 #include "ingest/stages/stages.h"
 #include "store/dedupe/dedupe.h"
 
@@ -96,7 +97,7 @@ static void event_add(const struct stages *s, struct block *b, const struct even
     b->events = i + 1;
 }
 
-static void exception_add(struct block *b, const struct event *ev)
+static void exception_add(const struct stages *s, struct block *b, const struct event *ev)
 {
     struct block_exception *e = &b->exception[b->exceptions];
 
@@ -110,6 +111,11 @@ static void exception_add(struct block *b, const struct event *ev)
     if (ev->reason == REASON(BODY_INVALID)) { /* a published schema is never freed */
         e->unfit_field = ev->custom.check.field;
         e->unfit_fault = (uint16_t)ev->custom.check.fault;
+    } else if (ev->reason == REASON(DECODE_BOUNDS) && ev->type >= SETTINGS_CUSTOM_MIN) {
+        const uint32_t allowed = event_bytes_allowed(&s->admission->settings, ev);
+
+        e->is_long_body = event_has_long_body(ev);
+        e->bytes_max = e->is_long_body ? BODY_BYTES_LIMIT : ev->raw.bytes > allowed ? allowed : 0;
     }
 }
 
@@ -145,7 +151,7 @@ size_t batch_run(struct stages *s, struct event *ev, size_t n)
                 mark_if_spooled(s, &ev[i]);
             added++;
         } else if (ev[i].request != REQUEST_NONE) {
-            exception_add(b, &ev[i]);
+            exception_add(s, b, &ev[i]);
         }
     }
     return added;

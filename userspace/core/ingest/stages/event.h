@@ -159,6 +159,13 @@ bool backlog_source_takes(const struct stages *s, unsigned which, const struct i
 bool backlog_type_takes(const struct stages *s, unsigned which, unsigned type, bool is_batch,
                         uint64_t arrival_ns);
 
+/* For an event with DECODE_BOUNDS. A higher event.bytes_max would not help it. */
+static inline bool event_has_long_body(const struct event *ev)
+{
+    return ev->detail == sluice_v1_Event_custom_tag && ev->custom.body.bytes > BODY_BYTES_LIMIT;
+}
+#define EVENT_LONG_BODY "the body has more than the limit of %u bytes"
+
 /* The most bytes that a decoded event may have with these settings. */
 uint32_t event_bytes_allowed(const struct settings *c, const struct event *ev);
 

@@ -97,7 +97,9 @@ void refused_event(struct worker *w, const struct origin *from, const struct eve
     const uint32_t bytes_max = event_bytes_allowed(&w->stages.admission->settings, ev);
     char message[BODY_SENTENCE_BYTES] = "";
 
-    if (ev->reason == REASON(DECODE_BOUNDS) && ev->raw.bytes > bytes_max)
+    if (ev->reason == REASON(DECODE_BOUNDS) && event_has_long_body(ev))
+        snprintf(message, sizeof message, EVENT_LONG_BODY, BODY_BYTES_LIMIT);
+    else if (ev->reason == REASON(DECODE_BOUNDS) && ev->raw.bytes > bytes_max)
         snprintf(message, sizeof message, "the event " REFUSED_TOO_LONG, ev->raw.bytes, bytes_max);
     if (ev->reason == REASON(BODY_INVALID))
         body_sentence(message, ev->custom.check.fault, ev->custom.check.field);
