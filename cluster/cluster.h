@@ -411,7 +411,7 @@ struct reconcile_report {
     unsigned kept;    /* files, since the other region does not have all of them yet */
     uint32_t covered; /* see ReconcileReport */
     uint64_t epoch;
-    char sentence[FAILOVER_SENTENCE_BYTES];
+    char sentence[2 * FAILOVER_SENTENCE_BYTES];
 };
 
 enum cluster_state {

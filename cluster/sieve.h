@@ -1,6 +1,6 @@
 /*
  * sieve.h - before failover/reconcile.c offers a block with trades, the app finds those that the
- * log has under other ids. It also knows the names of the users' types.
+ * log has under other ids. It also knows the names and schemas of the users' types.
  */
 #ifndef SLUICE_CLUSTER_SIEVE_H
 #define SLUICE_CLUSTER_SIEVE_H
@@ -9,6 +9,7 @@
 #include "proto/entry.pb.h"
 
 struct cluster;
+struct schema;
 
 /* The state for one set-aside file. The cluster sets `first` and `last`, and zeroes the rest. */
 struct sifting {
@@ -36,6 +37,24 @@ struct sieve_names {
 /* Follows a change of the settings, if it is one of type.NAME. */
 void sieve_names_follow(struct sieve_names *n, const sluice_v1_Setting *change);
 
+/* The last schemas that a lost history has set, by their type less SIEVE_TYPE_MIN; or NULL. The
+ * cluster frees them. */
+struct sieve_schemas {
+    struct schema *of[SIEVE_TYPES];
+};
+
+/* An event of the users' types, with what its lost history knew about the type. */
+struct sieve_event {
+    const uint8_t *data;
+    uint32_t bytes;
+    unsigned type;
+    const char *name;            /* "": it is not known */
+    const struct schema *schema; /* NULL: that history has set none */
+    const char *divert;          /* of the ReconcileRequest */
+};
+
+#define SIEVE_WHY_BYTES 480u
+
 struct sieve {
     /* Gives VERDICT_DUPLICATE to the block's trades that the log has under other ids, and
      * VERDICT_CONFLICT to those that must stay in the file. If it has searched, it sets the block's
@@ -44,10 +63,15 @@ struct sieve {
     void (*sift)(struct sieve *s, struct sifting *file, struct block *b);
     /* Adds a record's trades to the mix. It runs on the cluster thread, and may be NULL. */
     void (*mix)(struct sieve_mix *mix, const struct block_view *record);
-    /* These run on the cluster thread, and may both be NULL. The first fills in the names that it
-     * knows to have been given before an index. The second returns a name's number now, or 0. */
+    /* These three run on the cluster thread, and may all be NULL. The first fills in the names that
+     * it knows to have been given before an index. */
     void (*names_before)(void *arg, uint64_t index, struct sieve_names *ret);
-    unsigned (*type_number)(void *arg, const char *name);
+    /* Takes the definition of a SCHEMA_SET. Returns 0 or -ENOMEM. */
+    int (*follow_schema)(struct sieve_schemas *lost, const char *json);
+    /* Returns the number of the type that the event is to have now. Or it returns 0, and ret_why
+     * ends the sentence "node 1 has ...". */
+    unsigned (*choose_type)(void *arg, const struct sieve_event *event,
+                            char ret_why[SIEVE_WHY_BYTES]);
     void *arg;
 };
 

@@ -39,7 +39,7 @@ struct orphan {
     uint64_t next, offset;
     uint64_t own; /* of events_own, that are in it */
     struct orphan_head head;
-    struct orphan_withdrawals withdrawals;
+    struct orphan_note withdrawals, schemas;
 };
 
 /* One round of rewind.c. */

@@ -18,6 +18,7 @@
 
 #include "base/file.h"
 #include "base/hex.h"
+#include "base/protobuf/wire.h"
 #include "base/report.h"
 #include "base/utf8.h"
 #include "cluster/raft/consensus.h"
@@ -60,20 +61,25 @@ static int read_head(int file, struct orphan_head *ret)
     return 0;
 }
 
-static uint32_t withdrawals_crc(const struct orphan_withdrawals *w)
+static uint32_t note_crc(const struct orphan_note *note)
 {
-    return crc32c(0, (const uint8_t *)w + sizeof w->crc, sizeof *w - sizeof w->crc);
+    return crc32c(0, (const uint8_t *)note + sizeof note->crc, sizeof *note - sizeof note->crc);
 }
 
-/* A damaged note counts as none, because it must not keep the events from being reconciled. */
-static struct orphan_withdrawals read_withdrawals(int file)
+/* Reads the first or the second note, and returns false if it is damaged. It counts as none then,
+ * because it must not keep the events from being reconciled. */
+static bool read_note(int file, unsigned place, struct orphan_note *ret)
 {
-    struct orphan_withdrawals w;
-    const int e = file_read(file, &w, sizeof w, sizeof(struct orphan_head));
+    static const struct orphan_note none;
+    const int e =
+        file_read(file, ret, sizeof *ret, sizeof(struct orphan_head) + place * sizeof none);
 
-    if (e < 0 || w.crc != withdrawals_crc(&w) || w.text[sizeof w.text - 1] != '\0')
-        return (struct orphan_withdrawals){ 0 };
-    return w;
+    if (e == 0 && ret->crc == note_crc(ret) && ret->text[sizeof ret->text - 1] == '\0')
+        return true;
+    const bool is_none = e == 0 && memcmp(ret, &none, sizeof none) == 0;
+
+    *ret = none;
+    return is_none;
 }
 
 static struct keyring *ring_of(const struct orphan_head *h)
@@ -162,7 +168,7 @@ int orphan_create(struct cluster *c, uint64_t first, uint64_t last, uint64_t int
     o->offset = LOG_ALIGN;
     o->own = 0;
     o->head = head;
-    o->withdrawals = (struct orphan_withdrawals){ 0 };
+    o->withdrawals = o->schemas = (struct orphan_note){ 0 };
     if (packed_access()->ring != NULL)
         o->head.version = ORPHAN_VERSION_ENCRYPTED;
     else if (pack_marker_exists(c->disk))
@@ -187,6 +193,7 @@ static int finish(struct cluster *c)
     o->head.crc = head_crc(&o->head);
     memcpy(page, &o->head, sizeof o->head);
     memcpy(page + sizeof o->head, &o->withdrawals, sizeof o->withdrawals);
+    memcpy(page + sizeof o->head + sizeof o->withdrawals, &o->schemas, sizeof o->schemas);
     e = file_write(o->file, page, sizeof page, 0);
     if (e == 0 && fsync(o->file) < 0)
         e = -errno;
@@ -226,14 +233,22 @@ static void count_events(struct cluster *c, const struct log_record *r, const vo
         o->own += v.header->events;
 }
 
+/* Counts an entry, and adds a line with two words if there is room. */
+static void note_add(struct orphan_note *note, const char *first, const char *second)
+{
+    const size_t used = strlen(note->text), room = sizeof note->text - used;
+
+    if ((size_t)snprintf(note->text + used, room, "%s %s\n", first, second) >= room)
+        memset(note->text + used, 0, room);
+    note->n++;
+    note->crc = note_crc(note);
+}
+
 /* Names a withdrawal or an undo that the new epoch lacks, since only an operator can repeat it. */
-static void note_withdrawal(struct orphan_withdrawals *w, const struct log_record *r,
-                            const void *payload)
+static void note_withdrawal(struct orphan_note *w, const struct log_record *r, const void *payload)
 {
     pb_istream_t in = pb_istream_from_buffer(payload, r->payload_bytes);
-    const size_t used = strlen(w->text), room = sizeof w->text - used;
     sluice_v1_Setting s;
-    int bytes;
 
     if (r->type != LOG_SETTING ||
         !pb_decode_ex(&in, sluice_v1_Setting_fields, &s, PB_DECODE_NULLTERMINATED) ||
@@ -246,11 +261,36 @@ static void note_withdrawal(struct orphan_withdrawals *w, const struct log_recor
         strcpy(s.value, "(undone)");
     report_warn("withdrawal_lost", "a failover has cut this change from the log: %s %s", s.key,
                 s.value);
-    bytes = snprintf(w->text + used, room, "%s %s\n", s.key, s.value);
-    if ((size_t)bytes >= room)
-        memset(w->text + used, 0, room);
-    w->n++;
-    w->crc = withdrawals_crc(w);
+    note_add(w, s.key, s.value);
+}
+
+#define RULE_ENTRY_CHANGE 2u /* the number of RuleEntry.change */
+
+bool orphan_schema_change(const struct log_record *r, const void *payload,
+                          sluice_v1_RuleChange *ret)
+{
+    if (r->type != LOG_RULES)
+        return false;
+    const struct wire change = wire_find(wire_init(payload, r->payload_bytes), RULE_ENTRY_CHANGE);
+    pb_istream_t in = pb_istream_from_buffer(change.at, wire_left(&change));
+
+    return pb_decode(&in, sluice_v1_RuleChange_fields, ret) &&
+           (ret->kind == sluice_v1_RuleChange_Kind_SCHEMA_SET ||
+            ret->kind == sluice_v1_RuleChange_Kind_SCHEMA_DELETE);
+}
+
+static void note_schema(struct orphan_note *note, const struct log_record *r, const void *payload)
+{
+    sluice_v1_RuleChange change;
+
+    if (!orphan_schema_change(r, payload, &change))
+        return;
+    const char *const verb = change.kind == sluice_v1_RuleChange_Kind_SCHEMA_SET ? "set" : "delete";
+
+    utf8_make_plain(change.name);
+    report_warn("schema_lost", "a failover has cut this change from the log: schema %s %s", verb,
+                change.name);
+    note_add(note, verb, change.name);
 }
 
 /* Begins the pack's only segment with this record. */
@@ -288,6 +328,7 @@ static int write_records(struct cluster *c, struct pack_writer *w)
         o->head.last_time_ns = c->read_record.time_ns;
         count_events(c, &c->read_record, payload);
         note_withdrawal(&o->withdrawals, &c->read_record, payload);
+        note_schema(&o->schemas, &c->read_record, payload);
         if (w != NULL) {
             e = (done == 0 ? begin_pack(w, h) : 0)
                     ?: pack_writer_record(w, &c->read_record, payload);
@@ -410,8 +451,10 @@ static int list_of(DIR *at, const char *kind, struct orphan_file *ret, int n, in
         memcpy(f->name, d->d_name, strlen(d->d_name) + 1);
         file = openat(dirfd(at), d->d_name, O_RDONLY | O_CLOEXEC);
         f->error = file < 0 ? -errno : read_head(file, &f->head);
-        if (f->error == 0)
-            f->withdrawals = read_withdrawals(file);
+        if (f->error == 0) {
+            (void)read_note(file, 0, &f->withdrawals);
+            f->may_have_schemas = !read_note(file, 1, &f->schemas) || f->schemas.n > 0;
+        }
         if (file >= 0)
             close(file);
         n++;

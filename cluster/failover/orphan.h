@@ -28,6 +28,7 @@
 
 #include "cluster/log/log.h"
 #include "cluster/copy/log_keys.h"
+#include "proto/rule.pb.h"
 
 #define ORPHAN_MAGIC             0x4e524f53u /* "SORN" */
 #define ORPHAN_VERSION           1u
@@ -56,14 +57,15 @@ struct orphan_head {
 };
 _Static_assert(sizeof(struct orphan_head) % 8 == 0 && sizeof(struct orphan_head) <= 4096, "stored");
 
-/* Follows the head in its page, and names the entries that add or undo a withdrawal. Files without
- * such entries, and those of earlier releases, have zeros there. */
-struct orphan_withdrawals {
+/* Names entries that only an operator can repeat. Two notes follow the head in its page: one for
+ * withdrawals and their undoing, and one for changes of schemas. Files without such entries, and
+ * those of earlier releases, have zeros there. */
+struct orphan_note {
     uint32_t crc; /* CRC32C of all that follows */
     uint32_t n;
-    char text[248]; /* as Orphan.withdrawals_text of node.proto */
+    char text[248]; /* as Orphan.withdrawals_text and Orphan.schemas_text of node.proto */
 };
-_Static_assert(sizeof(struct orphan_withdrawals) == 256 && sizeof(struct orphan_head) + 256 <= 4096,
+_Static_assert(sizeof(struct orphan_note) == 256 && sizeof(struct orphan_head) + 2 * 256 <= 4096,
                "stored");
 
 struct orphan_file {
@@ -71,7 +73,8 @@ struct orphan_file {
     bool reconciled;
     int error; /* 0, or why the head cannot be read */
     struct orphan_head head;
-    struct orphan_withdrawals withdrawals;
+    struct orphan_note withdrawals, schemas;
+    bool may_have_schemas; /* it has such changes, or their note is damaged */
 };
 
 /* The files under dir (a data directory), by name. Returns how many, at most max; if there are
@@ -103,6 +106,10 @@ void orphan_reader_name(const struct orphan_reader *r, const struct log_record *
                         char ret[ORPHAN_NAME_BYTES]);
 const struct orphan_head *orphan_reader_head(const struct orphan_reader *r);
 void orphan_reader_close(struct orphan_reader *r);
+
+/* Does a record set or delete a schema? Then ret has the change. */
+bool orphan_schema_change(const struct log_record *r, const void *payload,
+                          sluice_v1_RuleChange *ret);
 
 /* All of it was offered again: it has another name from now on. */
 int orphan_mark_reconciled(const char *dir, const char *name);

@@ -7,12 +7,13 @@
  * is in the log again by now, since its producer has sent it again, is a duplicate there, also when
  * it has other bytes (compare.h); what is not enters it; an id that has another event by now is a
  * conflict, and its event stays in the file. So it may be done again, after any interruption, from
- * the beginning. Entries that are no events, settings and audit, are counted and not offered: an
- * operator decides about those. The outputs of this cluster's flows are not offered either. Their
- * events run through the flow again, and an old output would name a place of the abandoned log, or
- * be in conflict with the new one. The reports of collectors follow the events before them.
- * Trades that the log has under other ids are left out first (sieve.h). Events of the users'
- * types go by the type's name, and a name that the log lacks ends the reconcile.
+ * the beginning. Entries that are no events (settings, schemas and audit) are counted and not
+ * offered: an operator decides about those. The outputs of this cluster's flows are not offered
+ * either. Their events run through the flow again, and an old output would name a place of the
+ * abandoned log, or be in conflict with the new one. The reports of collectors follow the events
+ * before them. Trades that the log has under other ids are left out first (sieve.h). Events of the
+ * users' types go by the type's name. A name that the log lacks ends the reconcile, and so does an
+ * event that the log's schema would misread.
  *
  * A file of which all was offered, and nothing was in conflict, gets another name, once both
  * regions have its events: until then a failover may take them out of the log again, and the file
@@ -121,7 +122,7 @@ void reconcile_close(struct cluster *c)
 
     if (r == NULL)
         return;
-    orphan_reader_close(r->reader.file);
+    reconcile_read_close(&r->reader);
     for (unsigned i = 0; i < BLOCKS; i++) {
         block_fini(&r->offer[i].block);
         free(r->offer[i].payload);
@@ -293,8 +294,13 @@ static int open_next(struct cluster *c)
         r->at++;
         return 1;
     }
+    r->epoch = c->state.term >> CLUSTER_EPOCH_SHIFT;
+    if (r->report.epoch != r->epoch)
+        r->report.covered = 0;
+    r->report.epoch = r->epoch;
     r->reader = (struct reconcile_reader){ .sieve = c->sieve, .request = &r->request };
-    e = f->error != 0 ? f->error : orphan_reader_open(&r->reader.file, c->config.dir, f->name);
+    r->reader.is_covered = (r->report.covered & reconcile_name_bit(&r->request, f->name)) != 0;
+    e = reconcile_read_open(&r->reader, c->config.dir, f);
     /* A restored cluster also takes the files of the cluster with which its log began. */
     if (e == 0 && memcmp(f->head.cluster_id, c->state.cluster_id, sizeof f->head.cluster_id) != 0 &&
         memcmp(f->head.cluster_id, state_log_id(&c->state), sizeof f->head.cluster_id) != 0)
@@ -302,20 +308,13 @@ static int open_next(struct cluster *c)
     if (e < 0)
         return end(c, e, "node %u: %s cannot be read: %s", c->config.node, f->name,
                    e == -EILSEQ ? "it is damaged" : strerror(-e));
-    if (r->reader.sieve != NULL && r->reader.sieve->names_before != NULL)
-        r->reader.sieve->names_before(r->reader.sieve->arg, f->head.first, &r->reader.names);
     tdestroy(r->sifting.taken, free);
     r->sifting = (struct sifting){ .first = f->head.first };
     r->ended = false;
     r->conflicts = 0;
-    r->epoch = c->state.term >> CLUSTER_EPOCH_SHIFT;
     r->last = 0;
     r->stored_n = 0;
     r->is_region_slow = false;
-    if (r->report.epoch != r->epoch)
-        r->report.covered = 0;
-    r->report.epoch = r->epoch;
-    r->reader.is_covered = (r->report.covered & reconcile_name_bit(&r->request, f->name)) != 0;
     r->progress_ns = node_now_ns(c); /* of the one before nothing may have come for long */
     return 1;
 }
@@ -352,8 +351,7 @@ static int close_file(struct cluster *c)
     int e;
 
     assert(r->ended && is_idle(r) && r->at < r->files);
-    orphan_reader_close(r->reader.file);
-    r->reader.file = NULL;
+    reconcile_read_close(&r->reader);
     if (r->epoch != c->state.term >> CLUSTER_EPOCH_SHIFT)
         return 1; /* from its beginning: the new log may lack what the one before had */
     r->at++;
@@ -722,14 +720,16 @@ int reconcile_turn(struct cluster *c, uint64_t now_ns)
                    "log now, %" PRIu64 " were in it, %" PRIu64 " conflict with others of their id",
                    c->config.node, r->report.files, r->report.accepted, r->report.duplicates,
                    r->report.conflicts);
+    /* A node that is behind would compare the lost schemas with outdated ones. */
+    if (r->reader.ahead != NULL && c->applied_index < r->request.index)
+        return now_ns < r->progress_ns + PATIENCE_NS
+                   ? 0
+                   : end(c, -ETIMEDOUT, "node %u is behind its cluster; ask again", c->config.node);
     if (r->ended && is_idle(r) && r->broken == -ETIMEDOUT)
         return end(c, r->broken, "node %u: a new leader or a sender has ended its lease; ask again",
                    c->config.node);
     if (r->ended && is_idle(r) && r->broken == -ENOMSG)
-        return end(c, r->broken,
-                   "node %u has events of the type %s, which the cluster lacks now: register it "
-                   "again with `sluice schema set` or `sluice config set`, and repeat the command",
-                   c->config.node, r->reader.unnamed);
+        return end(c, r->broken, "node %u has %s", c->config.node, r->reader.why);
     if (r->ended && is_idle(r) && r->broken < 0)
         return end(c, r->broken, "node %u: %s %s%s", c->config.node, r->file[r->at].name,
                    r->broken == -ENOKEY ? "needs its key: " : "is damaged",

@@ -82,37 +82,84 @@ static void take_setting(struct reconcile_reader *r, const struct log_record *re
         sieve_names_follow(&r->names, &change);
 }
 
-/* Finds the numbers that the types of a record have now. Returns 0 or -ENOMSG. */
-static int find_numbers(struct reconcile_reader *r, const struct block_view *v)
+int reconcile_read_open(struct reconcile_reader *r, const char *dir, const struct orphan_file *f)
 {
-    memset(r->number, 0, sizeof r->number);
-    if (r->sieve == NULL || r->sieve->type_number == NULL)
-        return 0;
+    const int e = f->error ?: orphan_reader_open(&r->file, dir, f->name);
+
+    if (e < 0 || r->sieve == NULL || r->sieve->names_before == NULL)
+        return e;
+    r->sieve->names_before(r->sieve->arg, f->head.first, &r->names);
+    return f->may_have_schemas && !r->is_covered ? orphan_reader_open(&r->ahead, dir, f->name) : 0;
+}
+
+void reconcile_read_close(struct reconcile_reader *r)
+{
+    orphan_reader_close(r->file);
+    orphan_reader_close(r->ahead);
+    r->file = r->ahead = NULL;
+    for (unsigned i = 0; i < SIEVE_TYPES; i++)
+        free(r->schemas.of[i]);
+    r->schemas = (struct sieve_schemas){ 0 };
+}
+
+/* Reads a turn's share of records for their schemas. Damage ends the search like the file's end,
+ * because the records before it are still offered. */
+static int look_ahead(struct reconcile_reader *r)
+{
+    sluice_v1_RuleChange change;
+    int e = 0;
+
+    for (uint32_t bytes = 0; e == 0 && bytes < TURN_BYTES;) {
+        struct log_record record;
+        const void *payload;
+        const int next = orphan_reader_next(r->ahead, &record, &payload);
+
+        if (next <= 0) {
+            orphan_reader_close(r->ahead);
+            r->ahead = NULL;
+            return next == -EILSEQ ? 0 : next;
+        }
+        if (orphan_schema_change(&record, payload, &change) &&
+            change.kind == sluice_v1_RuleChange_Kind_SCHEMA_SET)
+            e = r->sieve->follow_schema(&r->schemas, change.definition);
+        bytes += record_bytes(record.payload_bytes);
+    }
+    return e;
+}
+
+/* Finds the types that the events of a record are to have. Returns 0 or -ENOMSG. */
+static int choose_types(struct reconcile_reader *r, const struct block_view *v)
+{
+    assert(r->ahead == NULL && v->header->events <= BLOCK_EVENTS_MAX);
     for (uint32_t i = 0; i < v->header->events; i++) {
         const unsigned own = v->desc[i].type - SIEVE_TYPE_MIN;
 
-        if (own >= SIEVE_TYPES || r->number[own] != 0 || r->names.of[own][0] == '\0')
+        r->type[i] = v->desc[i].type;
+        if (own >= SIEVE_TYPES || r->sieve == NULL || r->sieve->choose_type == NULL)
             continue;
-        r->number[own] = (uint8_t)r->sieve->type_number(r->sieve->arg, r->names.of[own]);
-        if (r->number[own] == 0) {
-            r->unnamed = r->names.of[own];
+        const struct sieve_event event = { .data = v->payload + v->desc[i].offset,
+                                           .bytes = v->desc[i].bytes,
+                                           .type = v->desc[i].type,
+                                           .name = r->names.of[own],
+                                           .schema = r->schemas.of[own],
+                                           .divert = r->request->divert };
+
+        r->type[i] = (uint8_t)r->sieve->choose_type(r->sieve->arg, &event, r->why);
+        if (r->type[i] == 0)
             return -ENOMSG;
-        }
     }
     return 0;
 }
 
-/* Gives these numbers to the block's events from `first` on. */
+/* Gives these types to the block's events from `first` on. */
 static void renumber(const struct reconcile_reader *r, struct block *b, uint32_t first)
 {
     assert(first <= b->events);
     for (uint32_t i = first; i < b->events; i++) {
-        const unsigned own = b->type[i] - SIEVE_TYPE_MIN;
-
-        if (own >= SIEVE_TYPES || r->number[own] == 0)
+        if (b->type[i] < SIEVE_TYPE_MIN || b->type[i] == r->type[i - first])
             continue;
-        assert(r->number[own] >= SIEVE_TYPE_MIN);
-        b->type[i] = b->desc[i].type = r->number[own];
+        assert(r->type[i - first] >= SIEVE_TYPE_MIN);
+        b->type[i] = b->desc[i].type = r->type[i - first];
         event_type_set(block_payload(b) + b->desc[i].offset, b->desc[i].bytes, b->type[i]);
     }
 }
@@ -122,12 +169,14 @@ static int take_record(struct reconcile_reader *r, const struct log_record *reco
                        const void *payload)
 {
     char name[ORPHAN_NAME_BYTES];
+    sluice_v1_RuleChange change;
     struct block_view v;
 
     assert(r->pending.header == NULL);
     orphan_reader_name(r->file, record, name);
     r->met |= reconcile_name_bit(r->request, name);
-    r->others += record->type == LOG_SETTING || record->type == LOG_AUDIT;
+    r->others += record->type == LOG_SETTING || record->type == LOG_AUDIT ||
+                 orphan_schema_change(record, payload, &change);
     if (!r->is_covered && gaps_has_reports(record, payload) &&
         record->payload_bytes <= pb_membersize(sluice_v1_NodeRequest_gaps_t, bytes)) {
         r->reports = (const struct gaps_head *)payload + 1;
@@ -144,7 +193,7 @@ static int take_record(struct reconcile_reader *r, const struct log_record *reco
         return 0;
     if (r->is_covered)
         r->covered += v.header->events;
-    else if (find_numbers(r, &v) < 0)
+    else if (choose_types(r, &v) < 0)
         return -ENOMSG;
     else
         r->pending = v;
@@ -168,6 +217,8 @@ static void join_pending(struct reconcile_reader *r, struct block *b)
 int reconcile_read(struct reconcile_reader *r, struct block *b)
 {
     assert(r->file != NULL && r->reports == NULL);
+    if (r->ahead != NULL)
+        return look_ahead(r) ?: RECONCILE_READ_MORE;
     for (uint32_t bytes = 0; bytes < TURN_BYTES && r->reports == NULL;) {
         struct log_record record;
         const void *payload;

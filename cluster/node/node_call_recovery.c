@@ -184,6 +184,8 @@ static void do_orphans(const struct node_caller *to)
         o->set_aside_ns = h->set_aside_ns;
         o->withdrawals = file[i].withdrawals.n;
         snprintf(o->withdrawals_text, sizeof o->withdrawals_text, "%s", file[i].withdrawals.text);
+        o->schemas = file[i].schemas.n;
+        snprintf(o->schemas_text, sizeof o->schemas_text, "%s", file[i].schemas.text);
     }
     if (more)
         snprintf(reply.orphans[max - 1].error, sizeof reply.orphans[0].error,

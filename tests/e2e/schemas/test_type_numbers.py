@@ -21,6 +21,9 @@ message limit { string trader = 1; }
 message order { string desk = 1; }
 """)
 BODY = b"\x0a\x01A"  # fits each of the messages
+LOST, KEPT = (Proto('syntax = "proto3"; message news { string desk = 1; int32 rank = 2; %s }' % more)
+              for more in ("bool seen = 3; int64 lots = 15;", "sint64 pnl = 15;"))
+LOTS = BODY + b"\x78\x65"  # 101 in the field 15
 NOW = time.time_ns()
 
 
@@ -136,7 +139,7 @@ def test_a_rule() -> None:
 
 
 def test_reconcile() -> None:
-    """the lost history has named one type itself, and has another one from before the failover"""
+    """the lost history has named one type itself, has another one from before the failover, and has changed schemas"""
     cluster = Cluster("regions", 6, tls=False, second_region=4)
     cluster.start()
     cluster.init()
@@ -149,6 +152,9 @@ def test_reconcile() -> None:
         cluster[n].kill()
     register(old, "fill", 64)
     stored(cluster.leader().port, [event(64, BODY, "f1"), event(70, b"", "n"), event(64, BODY, "f2", when=NOW)])
+    stored(cluster.leader().port, [event(70, BODY + b"\x10\x07\x18\x01", "r1")])
+    stored(cluster.leader().port, [event(70, LOTS, "r2")])  # its producer was updated before the schema
+    LOST.register(old, "news", "news")
     for n in 1, 2, 3:
         cluster[n].kill()
     for n in 4, 5, 6:
@@ -157,20 +163,34 @@ def test_reconcile() -> None:
     register(new, "limit", 64)
     for key, value in ("type.news", ""), ("type.other", "70"), ("type.news", "71"):
         new.insist("config", "set", key, value)
+    KEPT.register(new, "news", "news")
     for n in 1, 2, 3:
         cluster[n].start()
     new.insist("cluster", "rejoin")
     cluster.together()
+    assert {(o["schemas"], o["schemasText"]) for o in new.json("cluster", "orphans")["orphans"]} == {
+        (2, "set fill\nset news\n")}
+    assert b"set news" in new.cli("cluster", "orphans").stdout
     assert b"the type fill, which the cluster lacks" in new.cli("cluster", "reconcile", code=4).stderr
     assert types(new) == []
 
     register(new, "fill", 65)
     stored(cluster.leader().port, [event(65, BODY, "f2", when=NOW)])  # its producer has sent it again
     cluster.together()
-    done = new.json("cluster", "reconcile")
-    assert (done["accepted"], done["conflicts"]) == (2, 0) and "schemas" in done["result"]
+    said = new.cli("cluster", "reconcile", code=4).stderr
+    assert b"news.lots (int64, number 15) would be read as sint64 pnl" in said and b"--divert news=NEW" in said
+    assert said.count(b"set news") == 1
+    assert [i for i, _ in types(new)] == ["f1", "f2", "n", "r1"]
+    new.cli("cluster", "reconcile", "--divert", "news", code=2)
+    assert b"the type lots, which" in new.cli("cluster", "reconcile", "--divert", "news=lots", code=4).stderr
+    assert b"by the schema limit" in new.cli("cluster", "reconcile", "--divert", "news=limit", code=4).stderr
+
+    LOST.register(new, "lots", "news")
+    done = new.json("cluster", "reconcile", "--divert", "fill=limit,news=lots")
+    assert (done["accepted"], done["conflicts"], done["others"]) == (1, 0, 3 * 3)  # with the name of fill
     cluster.together()
     for m in old, new:
-        assert types(m) == [("f1", "fill"), ("f2", "fill"), ("n", "news")]
+        assert types(m) == [("f1", "fill"), ("f2", "fill"), ("n", "news"), ("r1", "news"), ("r2", "lots")]
+        assert [e["lots"]["lots"] for e in lines(m, "query", "--type", "lots")] == [101]
         assert [e["fill"] for e in lines(m, "query", "--type", "fill")] == 2 * [{"account": "A"}]
     cluster.stop()

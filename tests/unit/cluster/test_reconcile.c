@@ -7,6 +7,8 @@
 #include <setjmp.h>
 #include <stdint.h>
 #include <cmocka.h>
+#include <fcntl.h>
+#include <unistd.h>
 #include <string.h>
 
 #include "cluster/log/block_join.h"
@@ -196,6 +198,32 @@ static void eight_blocks_go_ahead_of_a_stalled_region_and_a_kept_file_covers_non
     assert_int_equal(report.covered, 0);
 }
 
+static void name_nothing(void *arg, uint64_t index, struct sieve_names *ret) {}
+
+/* The file has no schema, but its note of them is damaged. */
+static void a_file_that_may_have_schemas_waits_until_its_node_is_current(void **state)
+{
+    static struct sieve sieve = { .sift = sift_nothing, .names_before = name_nothing };
+    char path[PATH_MAX];
+    unsigned longer, shorter;
+
+    set_aside(2, &longer, &shorter);
+    cluster_set_sieve(regions_node[longer].c, &sieve);
+    assert_true(snprintf(path, sizeof path, "%s/orphans/%s", regions_node[longer].dir,
+                         request.names[0]) < (int)sizeof path);
+    const int file = open(path, O_WRONLY | O_CLOEXEC);
+
+    assert_int_equal(pwrite(file, "x", 1, sizeof(struct orphan_head) + sizeof(struct orphan_note)),
+                     1);
+    close(file);
+    request.index = log_last_index(leader()->log) + 1;
+    assert_int_equal(reconcile(longer, 200), 0);
+    assert_non_null(regions_node[longer].c->reconcile);
+    regions_commit_block(regions_leader_of(2));
+    reconcile(longer, WAIT_MS);
+    assert_int_equal(report.accepted, 2 * EVENTS);
+}
+
 static int (*rig_post)(void *arg, const struct node_post *p);
 static uint64_t stored_at;
 static unsigned admissions;
@@ -255,6 +283,7 @@ int main(void)
         TEST(a_longer_file_is_sent_as_one_block_and_covers_a_shorter_one),
         TEST(neither_a_shorter_file_nor_another_epoch_covers_a_file),
         TEST(eight_blocks_go_ahead_of_a_stalled_region_and_a_kept_file_covers_none),
+        TEST(a_file_that_may_have_schemas_waits_until_its_node_is_current),
         TEST(events_count_as_recovered_although_their_block_was_sent_twice),
     };
 

@@ -203,7 +203,7 @@ static bool needs_new_column(struct pair p)
            schema_is_list(p.now) != schema_is_list(p.was);
 }
 
-static bool may_become(const struct schema_field *was, const struct schema_field *now)
+bool schema_may_become(const struct schema_field *was, const struct schema_field *now)
 {
     const bool is_key = was->parent->label == SCHEMA_MAP && was->place == 0;
     const bool is_wider =
@@ -222,12 +222,12 @@ static int merge_type(struct merge *m, const struct schema_field *f, struct pair
 
     schema_type_text(was, p.was);
     schema_type_text(now, p.now);
-    if (!may_become(p.was, p.now) && p.was->is_removed)
+    if (!schema_may_become(p.was, p.now) && p.was->is_removed)
         return tell(m, -EINVAL, f,
                     "cannot be %s, because its number %u was that of %s %s, which stored events "
                     "may have; give it a new number",
                     now, f->number, was, p.was->name);
-    if (!may_become(p.was, p.now))
+    if (!schema_may_become(p.was, p.now))
         return tell(m, -EINVAL, f,
                     "cannot change from %s to %s, because stored events or tables would be "
                     "misread; add a field with a new name and number",

@@ -22,6 +22,9 @@ int schema_evolve(struct schema **ret, uint32_t type, const struct schema *store
 /* Returns the revision without fields that marks a schema as deleted, or NULL without memory. */
 struct schema *schema_deleted(const struct schema *stored);
 
+/* May a field get this other type? The fields inside a message or a map are not compared. */
+bool schema_may_become(const struct schema_field *was, const struct schema_field *now);
+
 #define SCHEMA_TYPE_BYTES 40u
 
 /* Writes a field's type as "repeated sint64" or "map<string, message>", and returns ret. */

@@ -181,7 +181,9 @@ static const struct cluster_command {
                  "\n"
                  "Withdrawals that the failover lost are not repeated, so withdrawn events can\n"
                  "reappear. `sluice cluster orphans` lists these withdrawals. Lost settings and\n"
-                 "schemas are not repeated either.\n",
+                 "schemas are not repeated either. The command stops before an event that the\n"
+                 "cluster's schema would misread.\n",
+        .options = "divert",
         .examples = "  sluice cluster reconcile\n",
         .exits = SUBCOMMAND_EXITS("a member is unreachable, or events remain to be resubmitted") },
       cluster_reconcile },
@@ -258,6 +260,9 @@ static const struct flag flags[] = {
     { "to", "REGION", FLAG_CHOICE(to, "1|2", .min = 1, .takes = "a region, 1 or 2"),
       "the region to activate: 1 or 2" },
     { "manifest", "FILE", FLAG_TEXT(manifest), "" },
+    { "divert", "TYPE=NEW", FLAG_TEXT(divert),
+      "store the events that TYPE's schema would misread as the type NEW;\n"
+      "several pairs have commas between them" },
     { "dry-run", NULL, FLAG_BOOL(dry_run), "show what might be lost, and change nothing" },
     { "force", NULL, FLAG_BOOL(force),
       "proceed even if the old node has orphaned events that\n"

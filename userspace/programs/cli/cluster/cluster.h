@@ -22,6 +22,7 @@ struct cluster_options {
     uint32_t to;          /* a region, 0: not given */
     const char *manifest; /* a file to create; NULL: none */
     const char *from;     /* a data directory with a copied log; NULL: none */
+    const char *divert;   /* as in schema/misread.h; NULL: none */
 };
 
 int cluster_show_status(const struct cluster_options *o);

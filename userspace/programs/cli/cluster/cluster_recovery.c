@@ -12,6 +12,7 @@
 #include "cli/cluster/cluster.h"
 #include "cli/common/confirm.h"
 #include "cli/common/reach.h"
+#include "schema/misread.h"
 
 #define REJOIN_LOOK_NS (500 * 1000000l)
 #define REJOIN_S_MAX   600
@@ -263,7 +264,8 @@ static json_t *orphan_json(const sluice_v1_Orphan *o)
     return JSON_MAKE(
         FIELDS(o, name, node, epoch, into, first, last, committed, events, events_committed, bytes),
         FIELDS(o, first_time_ns, last_time_ns, set_aside_ns, reconciled, error, withdrawals,
-               withdrawals_text));
+               withdrawals_text),
+        FIELDS(o, schemas, schemas_text));
 }
 
 static json_t *silent_json(const sluice_v1_ClusterDone *done)
@@ -278,22 +280,25 @@ static void print_silent(const sluice_v1_ClusterDone *done)
                 done->silent[i]);
 }
 
-static void print_withdrawals(const sluice_v1_Orphan *o)
+/* Prints the lost changes of a command. `text` has the first of n, and the node has logged all. */
+static void print_lost(FILE *to, const char *command, uint32_t n, const char *text,
+                       const char *report)
 {
     uint32_t named = 0;
 
-    if (o->withdrawals == 0)
+    if (n == 0)
         return;
-    printf("    THE FAILOVER HAS LOST these changes of `sluice withdraw`, and `reconcile` does not "
-           "repeat them:\n");
-    for (const char *line = o->withdrawals_text; strchr(line, '\n') != NULL;
-         line = strchr(line, '\n') + 1) {
-        printf("        %.*s\n", (int)strcspn(line, "\n"), line);
+    fprintf(to,
+            "    THE FAILOVER HAS LOST these changes of `sluice %s`, and `reconcile` does not "
+            "repeat them:\n",
+            command);
+    for (const char *line = text; strchr(line, '\n') != NULL; line = strchr(line, '\n') + 1) {
+        fprintf(to, "        %.*s\n", (int)strcspn(line, "\n"), line);
         named++;
     }
-    if (named < o->withdrawals)
-        printf("        and %" PRIu32 " more, which the node has reported as withdrawal_lost\n",
-               o->withdrawals - named);
+    if (named < n)
+        fprintf(to, "        and %" PRIu32 " more, which the node has reported as %s\n", n - named,
+                report);
 }
 
 /* Orphan.committed is only a lower bound while the files of other nodes are missing. So the text
@@ -318,7 +323,8 @@ static void print_orphan(const sluice_v1_Orphan *o)
     if (!o->reconciled && o->events > 0)
         printf("    these events may have receipts: keep the file, and run `sluice cluster "
                "reconcile`\n");
-    print_withdrawals(o);
+    print_lost(stdout, "withdraw", o->withdrawals, o->withdrawals_text, "withdrawal_lost");
+    print_lost(stdout, "schema", o->schemas, o->schemas_text, "schema_lost");
 }
 
 /* Lists the members that answer, but may still have to set entries aside. */
@@ -385,8 +391,19 @@ int cluster_orphans(const struct cluster_options *o)
     return rc;
 }
 
-/* Warns if a file that is still to be reconciled has a withdrawal or an undo. */
-static int warn_of_withdrawals(const struct cluster_options *o)
+/* The members of a lost region have the same changes, or only the first of them. */
+static bool has_further_schemas(const sluice_v1_ClusterDone *done, const sluice_v1_Orphan *o)
+{
+    for (const sluice_v1_Orphan *x = done->orphans; x < done->orphans + done->orphans_count; x++) {
+        if (!x->reconciled && x->epoch == o->epoch && x->first == o->first &&
+            (x->schemas > o->schemas || (x->schemas == o->schemas && x < o)))
+            return false;
+    }
+    return !o->reconciled && o->schemas > 0;
+}
+
+/* Warns if a file that is still to be reconciled changes a withdrawal or a schema. */
+static int warn_of_changes(const struct cluster_options *o)
 {
     const struct admin_request r = { .which = ADMIN_RECOVERY,
                                      .recovery.kind = sluice_v1_RecoveryRequest_Kind_ORPHANS };
@@ -394,8 +411,15 @@ static int warn_of_withdrawals(const struct cluster_options *o)
     const int rc = cluster_ask_long(o, &r, done);
     bool has_any = false;
 
-    for (pb_size_t i = 0; rc == CLI_OK && i < done->orphans_count; i++)
-        has_any |= !done->orphans[i].reconciled && done->orphans[i].withdrawals > 0;
+    for (pb_size_t i = 0; rc == CLI_OK && i < done->orphans_count; i++) {
+        const sluice_v1_Orphan *file = &done->orphans[i];
+
+        has_any |= !file->reconciled && file->withdrawals > 0;
+        if (!has_further_schemas(done, file))
+            continue;
+        fprintf(stderr, "sluice: warning: %s changes schemas\n", file->name);
+        print_lost(stderr, "schema", file->schemas, file->schemas_text, "schema_lost");
+    }
     if (has_any)
         fputs(
             "sluice: warning: the failover has lost changes of `sluice withdraw`, which `sluice "
@@ -411,11 +435,16 @@ static int warn_of_withdrawals(const struct cluster_options *o)
 
 int cluster_reconcile(const struct cluster_options *o)
 {
-    const struct admin_request r = { .which = ADMIN_RECOVERY,
-                                     .recovery.kind = sluice_v1_RecoveryRequest_Kind_RECONCILE };
+    struct admin_request r = { .which = ADMIN_RECOVERY,
+                               .recovery.kind = sluice_v1_RecoveryRequest_Kind_RECONCILE };
+
+    _Static_assert(sizeof r.recovery.divert == MISREAD_DIVERT_BYTES, "a valid list fits");
+    if (o->divert != NULL && !misread_divert_is_valid(o->divert))
+        return cli_usage(MISREAD_DIVERT_USAGE);
+    strcpy(r.recovery.divert, o->divert ?: "");
     sluice_v1_ClusterDone *done = cli_alloc(sizeof *done);
     const sluice_v1_ReconcileReport *t = &done->reconcile;
-    int rc = warn_of_withdrawals(o) ?: cluster_ask_long(o, &r, done);
+    int rc = warn_of_changes(o) ?: cluster_ask_long(o, &r, done);
 
     if (rc == CLI_OK && o->common.json) {
         rc = cli_print_json(

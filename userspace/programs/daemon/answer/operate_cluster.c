@@ -633,28 +633,18 @@ static int do_orphans(struct pipeline *p, sluice_v1_ClusterDone *ret, char error
     return e;
 }
 
-static int do_reconcile(struct pipeline *p, const struct admin_asker *asker,
+static int do_reconcile(struct pipeline *p, const char *divert, const struct admin_asker *asker,
                         sluice_v1_ClusterDone *ret, char error[ADMIN_ERROR_BYTES])
 {
-    const char *command = "offer again what was set aside";
-    const sluice_v1_ReconcileReport *sum = &ret->reconcile;
-    char sentence[ADMIN_ERROR_BYTES];
-    int e = keep_audit(p, asker, command, "", 0, error);
+    char command[ADMIN_ERROR_BYTES], sentence[ADMIN_ERROR_BYTES];
+    int e;
 
+    snprintf(command, sizeof command, "offer again what was set aside%s%.255s",
+             divert[0] != '\0' ? ", and divert " : "", divert);
+    e = keep_audit(p, asker, command, "", 0, error);
     if (e < 0)
         return e;
-    e = operate_reconcile(p->cluster, ret, error);
-    if (e == 0)
-        snprintf(
-            ret->sentence, sizeof ret->sentence,
-            "%" PRIu32 " files: %" PRIu64 " events were missing and are in the log now, "
-            "%" PRIu64 " were in it, %" PRIu64 " conflict with others of their id, %" PRIu64
-            " entries are no events (settings, schemas or audit)%s",
-            sum->files, (uint64_t)sum->accepted, (uint64_t)sum->duplicates,
-            (uint64_t)sum->conflicts, (uint64_t)sum->others,
-            sum->kept > 0
-                ? "; the other region does not have all of them yet: repeat the command when it has"
-                : "");
+    e = operate_reconcile(p->cluster, divert, ret, error);
     if (keep_audit(p, asker, command, e == 0 ? ret->sentence : error, e, sentence) < 0)
         report_warn("reconcile", "%s", sentence);
     return e;
@@ -670,7 +660,7 @@ int pipeline_recovery(struct pipeline *p, const sluice_v1_RecoveryRequest *asked
     case sluice_v1_RecoveryRequest_Kind_ORPHANS:
         return do_orphans(p, ret, error);
     case sluice_v1_RecoveryRequest_Kind_RECONCILE:
-        return do_reconcile(p, asker, ret, error);
+        return do_reconcile(p, asked->divert, asker, ret, error);
     case sluice_v1_RecoveryRequest_Kind_FINISH_UPGRADE:
         return pipeline_finish_upgrade(p, asker, ret, error);
     default:

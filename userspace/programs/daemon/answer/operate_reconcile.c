@@ -4,13 +4,16 @@
 #include "daemon/answer/operate_reconcile.h"
 
 #include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "base/clock.h"
 
-#define ANSWER_NS_MAX (2 * NS_PER_S)  /* for a list of files, or a status */
+#define ANSWER_NS_MAX (2 * NS_PER_S) /* for a list of files, or a status */
+#define LEADER_NS_MAX (10 * NS_PER_S)
 #define LOOK_NS       (10 * NS_PER_S) /* between two checks of a member's progress */
 #define STILL_S_MAX   900u            /* without any progress */
 
@@ -130,8 +133,21 @@ static int ask_member(struct run *r, uint16_t node, sluice_v1_ClusterDone *ret,
     return 0;
 }
 
-int operate_reconcile(struct cluster *c, sluice_v1_ClusterDone *ret, char error[ADMIN_ERROR_BYTES])
+/* Tells the members up to which entry they need the log, to have the cluster's present schemas. */
+static int find_index(struct run *r, char error[ADMIN_ERROR_BYTES])
 {
+    static const sluice_v1_NodeRequest barrier = { .which_body =
+                                                       sluice_v1_NodeRequest_barrier_tag };
+    const int e = cluster_ask(r->cluster, &barrier, LEADER_NS_MAX, &r->reply);
+
+    r->request.body.reconcile.index = r->reply.index;
+    return e < 0 ? refuse(error, e, "the leader cannot be asked: %s", strerror(-e)) : 0;
+}
+
+int operate_reconcile(struct cluster *c, const char *divert, sluice_v1_ClusterDone *ret,
+                      char error[ADMIN_ERROR_BYTES])
+{
+    const sluice_v1_ReconcileReport *sum = &ret->reconcile;
     struct run *r = calloc(1, sizeof *r);
     int n, e = 0;
 
@@ -143,8 +159,23 @@ int operate_reconcile(struct cluster *c, sluice_v1_ClusterDone *ret, char error[
         e = refuse(error, n, "this node waits for its log: ask another member");
     else if (n < 0)
         e = refuse(error, n, "the members cannot be asked: %s", strerror(-n));
+    else
+        e = find_index(r, error);
+    snprintf(r->request.body.reconcile.divert, sizeof r->request.body.reconcile.divert, "%s",
+             divert);
     for (int i = 0; e == 0 && i < n; i++)
         e = ask_member(r, r->turn[i].node, ret, error);
+    if (e == 0)
+        snprintf(
+            ret->sentence, sizeof ret->sentence,
+            "%" PRIu32 " files: %" PRIu64 " events were missing and are in the log now, "
+            "%" PRIu64 " were in it, %" PRIu64 " conflict with others of their id, %" PRIu64
+            " entries are no events (settings, schemas or audit)%s",
+            sum->files, (uint64_t)sum->accepted, (uint64_t)sum->duplicates,
+            (uint64_t)sum->conflicts, (uint64_t)sum->others,
+            sum->kept > 0
+                ? "; the other region does not have all of them yet: repeat the command when it has"
+                : "");
     free(r);
     return e;
 }

@@ -13,6 +13,7 @@
 
 /* Adds the members' reports to ret, and lists the unreachable members there. If a member fails, the
  * operation ends, and the finished members stay finished. Returns 0 or a negative errno. */
-int operate_reconcile(struct cluster *c, sluice_v1_ClusterDone *ret, char error[ADMIN_ERROR_BYTES]);
+int operate_reconcile(struct cluster *c, const char *divert, sluice_v1_ClusterDone *ret,
+                      char error[ADMIN_ERROR_BYTES]);
 
 #endif

@@ -1,12 +1,16 @@
 /*
- * pipeline_settings.c - copies the replicated settings, and commits a change of one.
+ * pipeline_settings.c - copies the replicated settings, and commits a change of one. It also tells
+ * a reconcile which types the events of a lost history get.
  */
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/clock.h"
 #include "base/text_fault.h"
 #include "daemon/state/operate.h"
+#include "schema/misread.h"
+#include "schema/schemas.h"
 
 struct settings_look {
     const struct store *store;
@@ -53,10 +57,62 @@ static unsigned type_number(void *store, const char *name)
     return 0;
 }
 
+/* As in the store, a change has no effect if an earlier one has made its revision. */
+static int follow_schema(struct sieve_schemas *lost, const char *json)
+{
+    char error[SCHEMA_ERROR_BYTES];
+    struct schema *s;
+    const int e = schema_read(&s, json, error);
+
+    if (e < 0)
+        return e == -ENOMEM ? e : 0;
+    const unsigned own = s->type - SIEVE_TYPE_MIN;
+
+    if (own >= SIEVE_TYPES || schema_is_deleted(s) ||
+        (lost->of[own] != NULL && lost->of[own]->revision >= s->revision)) {
+        free(s);
+        return 0;
+    }
+    free(lost->of[own]);
+    lost->of[own] = s;
+    return 0;
+}
+
+static const struct schema *schema_of(void *store, const char *name)
+{
+    return schemas_of_type(type_number(store, name));
+}
+
+static unsigned choose_type(void *store, const struct sieve_event *event,
+                            char ret_why[SIEVE_WHY_BYTES])
+{
+    const struct misread_target target = { schema_of, store, event->divert };
+    const char *const own =
+        event->name[0] == '\0' && event->schema != NULL ? schema_name(event->schema) : event->name;
+    char name[SETTINGS_NAME_BYTES], error[MISREAD_ERROR_BYTES];
+
+    if (own[0] == '\0')
+        return event->type;
+    if (misread_choose(&target, own, event->schema, misread_body_of(event->data, event->bytes),
+                       name, error) < 0) {
+        snprintf(ret_why, SIEVE_WHY_BYTES, "events that the cluster would misread: %s", error);
+        return 0;
+    }
+    const unsigned type = type_number(store, name);
+
+    if (type == 0)
+        snprintf(ret_why, SIEVE_WHY_BYTES,
+                 "events of the type %s, which the cluster lacks now: register it with `sluice "
+                 "schema set` or `sluice config set`, and repeat the command",
+                 name);
+    return type;
+}
+
 void pipeline_give_names(struct pipeline *p, struct sieve *sieve)
 {
     sieve->names_before = names_before;
-    sieve->type_number = type_number;
+    sieve->follow_schema = follow_schema;
+    sieve->choose_type = choose_type;
     sieve->arg = p->store;
 }
 
