@@ -63,6 +63,9 @@ def test_ingest_retries_until_the_node_is_current(cluster: LaggingCluster, tmp_p
             *[wire.NOT_LEADER] * 4, 0, 0]
         assert reasons(cluster[2], events[2:]) == [wire.BODY_INVALID, wire.TYPE_UNKNOWN]
         assert welcome(slow).types_may_be_old and not welcome(cluster[2]).types_may_be_old
+        with slow.stream(hello=False) as s:  # a replay would compare its events with an old schema
+            s.send(client_frame(1, wire.Hello(protocol=1, format="schema:execution").SerializeToString()))
+            assert s.next().error.code == wire.ERROR_NOT_READY
 
         assert requests.post(url, json=row("fill", "http"), timeout=WAIT_S).status_code == 503
         assert requests.post(url, json=row("execution", "x") | {"source": 1.5}, timeout=WAIT_S).status_code == 400

@@ -1,4 +1,4 @@
-"""test_type_numbers.py - an event keeps its type's name where that type has another number."""
+"""test_type_numbers.py - a copied event keeps its type and its meaning, where numbers or schemas differ."""
 import contextlib
 import json
 import os
@@ -120,6 +120,77 @@ def test_a_load_whose_rows_were_copied_under_another_number_is_refused(tmp_path:
             client.send(rows, history=True)
         load(there, "--replace")
         assert len(types(there)) == 6
+
+
+def test_replay_of_a_folder() -> None:
+    """its settings name a type without a schema"""
+    with Node("copied") as here, Node("numbered") as there:
+        backup = here.data + "-backup"
+        here.set("type.news", "70")
+        here.set("type.gone", "72")
+        stored(here.port, [event(70, BODY, "n"), event(72, BODY, "g")])
+        here.insist("config", "set", "type.gone", "")
+        here.insist("backup", backup)
+        register(there, "limit", 70)
+        register(there, "order", 72)
+        there.set("type.news", "71")
+        there.set("type.back", "73")
+        for folder in here.data, backup:
+            replay = "replay", "--dir", folder, "--target", "tcp://127.0.0.1:%d" % there.port
+            assert [e["id"] for e in lines(here, "query", "--dir", folder, "--type", "news")] == ["n"]
+            assert b"news" in here.cli("query", "--dir", folder, "--group-by", "type").stdout
+            assert b"--divert 72=NAME" in here.cli(*replay, code=4).stderr
+            here.cli(*replay, "--divert", "72=back")
+            assert types(there) == [("g", "back"), ("n", "news")]
+
+
+def variant(fields: str, message: str = "m") -> Proto:
+    return Proto('syntax = "proto3"; message %s { %s }' % (message, fields))
+
+
+def test_what_a_schema_would_misread() -> None:
+    text = "string a = 1; "
+    nested = text + "message L { %s } repeated L legs = 2;"
+    sides = text + "enum S { %s } %s S s = 2;"
+    cases = [  # the two messages, a body, and the error
+        (text + "int64 lots = 15;", text + "sint64 pnl = 15;", BODY, None),
+        (text + "int64 lots = 15;", text + "int64 pnl = 15;", LOTS, "lots (int64, number 15) would be read as int64 pnl"),
+        (text + "int64 lots = 15;", text + "sint64 lots = 15;", LOTS, "would be read as sint64 lots"),
+        (text + "int64 lots = 15;", text + "int64 lots = 14;", LOTS, "lots would be read from the number 14"),
+        (text + "int64 lots = 15;", text + "int32 lots = 15; bool b = 2;", LOTS, None),
+        (text + "int32 lots = 15;", text + "optional int64 lots = 15;", LOTS, None),
+        (text + "int64 lots = 15;", text, LOTS, None),
+        (nested % "int32 x = 1;", nested % "int32 y = 1;", b"\x12\x00\x12\x02\x08\x01", "legs.x (int32, number 1)"),
+        (sides % ("N = 0; B = 1; C = 2;", "repeated"), sides % ("N = 0; B = 1; D = 2;", "repeated"),
+         b"\x12\x02\x01\x02", "would be read as D"),
+        (sides % ("N = 0; B = 1;", ""), sides % ("N = 0; B = 2;", ""), b"\x10\x01", "would have the number 2, not 1"),
+        (sides % ("N = 0; B = 1;", ""), sides % ("N = 0;", ""), b"\x10\x01", None),
+        (sides % ("B = 0;", ""), sides % ("C = 0;", ""), BODY, "would be read as C"),
+    ]
+    with Node("written") as here, Node("reading") as there:
+        replay = "replay", "--target", "tcp://127.0.0.1:%d" % there.port
+
+        def check(name: str, body: bytes, own: Proto, error: str | None) -> None:
+            stored(here.port, [event(own.register(here, name, "m"), body, name)])
+            said = here.cli(*replay, "--type", name, code=4 if error else 0).stderr.decode()
+            assert not error or (error in said and "(id %s)" % name in said), said
+            assert len(types(there, "--type", name)) == (error is None), name
+
+        for n, (own, other, body, error) in enumerate(cases):
+            variant(other).register(there, "t%d" % n, "m")
+            check("t%d" % n, body, variant(own), error)
+        for name, fields, error in ("moved", text, None), ("alien", "bool b = 2;", "message m would be read as other"):
+            variant(fields, "other").register(there, name, "other")
+            check(name, BODY, variant(text), error)
+
+        # The two ways out: another type, and a former name.
+        variant(cases[2][0]).register(there, "kept", "m")
+        here.cli(*replay, "--dir", here.data, "--type", "t2", "--divert", "t2=kept")
+        assert [e["kept"] for e in lines(there, "query", "--type", "kept")] == [{"a": "A", "lots": 101}]
+        for fields in cases[1][:2]:
+            variant(fields).register(there, "t1", "m")
+        here.cli(*replay, "--type", "t1")
+        assert [e["t1"] for e in lines(there, "query", "--type", "t1")] == [{"a": "A", "pnl": 101}]
 
 
 def test_a_rule() -> None:

@@ -14,9 +14,10 @@
 #include "config/settings/settings.h"
 #include "schema/schema.h"
 
-#define MISREAD_ERROR_BYTES  440u
-#define MISREAD_DIVERT_BYTES 256u /* = max_size of RecoveryRequest.divert */
-#define MISREAD_DIVERT_USAGE "--divert takes TYPE=NEW, or several with commas between them"
+#define MISREAD_ERROR_BYTES   440u
+#define MISREAD_DIVERT_BYTES  256u /* = max_size of RecoveryRequest.divert */
+#define MISREAD_DIVERT_USAGE  "--divert takes TYPE=NEW, or several with commas between them"
+#define MISREAD_SCHEMA_FORMAT "schema:" /* with a type's name: see Hello.format */
 
 /* Where events are copied to. */
 struct misread_target {

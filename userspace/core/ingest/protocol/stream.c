@@ -32,6 +32,8 @@
 #include "ingest/transport/reports.h"
 #include "ingest/transport/sender.h"
 #include "net/frame.h"
+#include "schema/misread.h"
+#include "schema/schemas.h"
 #include "base/audit/notes.h"
 
 #define PROTOCOL 1u
@@ -66,7 +68,24 @@ static bool is_left_to_sender(const struct named_mapping *format)
            mapping_vendor_names(format->name, names, sizeof names) > 1;
 }
 
-static void send_welcome(struct worker *w, struct connection *c, const sluice_v1_Hello *hello)
+/* `sluice replay` asks for a schema as the format schema:TYPE, which no mapping can be called.
+ * Returns false if this node's schemas may be old, or if there is no memory. */
+static bool put_schema(const struct worker *w, sluice_v1_Welcome *m, const char *format)
+{
+    const size_t n = strlen(MISREAD_SCHEMA_FORMAT);
+
+    if (strncmp(format, MISREAD_SCHEMA_FORMAT, n) != 0)
+        return true;
+    if (!event_types_are_current(&w->stages))
+        return false;
+    const struct schema *s = schemas_named(schemas_now(), format + n, strlen(format + n));
+
+    _Static_assert(sizeof m->mapping > SCHEMA_BYTES_MAX, "a schema fits");
+    return s == NULL || schema_write(m->mapping, s) == 0;
+}
+
+/* Returns 0, or the ErrorCode to end with. */
+static int send_welcome(struct worker *w, struct connection *c, const sluice_v1_Hello *hello)
 {
     const struct named_mapping *format =
         mapping_set_find(w->stages.admission->mappings, hello->format);
@@ -91,12 +110,15 @@ static void send_welcome(struct worker *w, struct connection *c, const sluice_v1
     _Static_assert(sizeof m.mapping > MAPPING_TEXT_BYTES_MAX, "a mapping fits");
     if (format != NULL && !is_left_to_sender(format))
         snprintf(m.mapping, sizeof m.mapping, "%s", format->text);
+    if (!put_schema(w, &m, hello->format))
+        return sluice_v1_ErrorCode_ERROR_NOT_READY;
     if (hello->types_wanted)
         put_types(&m, &w->stages.admission->settings);
     m.types_may_be_old = hello->types_wanted && !event_types_are_current(&w->stages);
     n = frame_put_welcome(frame, sizeof frame, &m);
     assert(n > 0);
     connection_write(w, c, frame, (size_t)n);
+    return 0;
 }
 
 static void send_pong(struct worker *w, struct connection *c, uint64_t nonce)
@@ -143,8 +165,7 @@ static int take_hello(struct worker *w, struct connection *c, const struct frame
     c->reads = hello.reads;
     c->held_wanted = hello.held_wanted;
     c->state = CONN_OPEN;
-    send_welcome(w, c, &hello);
-    return 0;
+    return send_welcome(w, c, &hello);
 }
 
 static int take_ping(struct worker *w, struct connection *c, const struct frame *f)

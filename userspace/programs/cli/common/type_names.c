@@ -20,6 +20,7 @@
 #define BUSY_PAUSE_US 20000u
 
 static const struct cli_options *from;
+static const char *(*find_name)(unsigned type);
 static struct settings known;
 static uint64_t asked_ns, schemas_asked_ns; /* 0: never */
 static bool are_schemas_due;
@@ -159,12 +160,16 @@ void type_names_from(const struct cli_options *o)
     settings_init(&known);
 }
 
+void type_names_find_with(const char *(*find)(unsigned type)) { find_name = find; }
+
 const char *type_name(unsigned type)
 {
     uint64_t now_ns = clock_monotonic_ns();
 
     if (type < SETTINGS_CUSTOM_MIN || type >= SETTINGS_TYPES)
         return NULL;
+    if (find_name != NULL)
+        return find_name(type);
     if (from == NULL && schemas_of_type(type) != NULL)
         return schema_name(schemas_of_type(type));
     if (known.name[type][0] == '\0' && from != NULL &&

@@ -20,12 +20,15 @@ int type_names_schemas(const struct cli_options *o);
  * in this thread. NULL: none. The call makes both functions ask again. */
 void type_names_from(const struct cli_options *o);
 
+/* For a command that reads files: from now on, type_name() asks this function instead. */
+void type_names_find_with(const char *(*find)(unsigned type));
+
 /* For an event that may be newer than its schema. Returns whether the next schemas_now() asks the
  * daemon again, which it does at most once a second. */
 bool type_names_doubt_schemas(void);
 
 /* The name of a type of 64 and above, or NULL. Asks the daemon for a number without a known name,
- * but not again within a few seconds. Without a daemon, only types with a schema have names. */
+ * but not again within a few seconds. */
 const char *type_name(unsigned type);
 
 /* Asks the node for the settings envelope.*, before events are printed in their envelope. */

@@ -66,6 +66,7 @@ struct known {
     uint64_t begins;
     struct cluster_gaps *gaps;   /* borrowed; NULL: they are not wanted */
     struct cluster_rules *rules; /* the same; only their schemas are complete */
+    struct settings *names;      /* the same; only the names of types are kept */
 };
 
 /* What the caller needs, which decides whether a note may stand in for the records before it. */
@@ -74,9 +75,14 @@ enum need { NEED_WITHDRAWN, NEED_GAPS, NEED_RUNS, NEED_SETTINGS, NEED_SCHEMAS };
 static void move_to(struct known *at, uint64_t index, struct withdrawn *list, uint64_t begins)
 {
     free(at->list);
-    *at = (struct known){
-        .index = index, .list = list, .begins = begins, .gaps = at->gaps, .rules = at->rules
-    };
+    *at = (struct known){ .index = index,
+                          .list = list,
+                          .begins = begins,
+                          .gaps = at->gaps,
+                          .rules = at->rules,
+                          .names = at->names };
+    if (at->names != NULL)
+        settings_init(at->names);
     if (at->gaps != NULL)
         cluster_gaps_clear(at->gaps);
     if (at->rules != NULL)
@@ -88,6 +94,8 @@ static void take_query_setting(struct known *at, const sluice_v1_Setting *s)
     if (strcmp(s->key, SETTINGS_ZONE_KEY) == 0)
         snprintf(at->zone, sizeof at->zone, "%.*s", (int)sizeof at->zone - 1, s->value);
     settings_conditions_take(&at->conditions, s->key, s->value);
+    if (at->names != NULL && strncmp(s->key, "type.", strlen("type.")) == 0)
+        (void)settings_apply(at->names, s->key, s->value); /* or it had no effect in the cluster */
 }
 
 /* Moves on to the state, if there is one and it is later. Frees it. */
@@ -321,6 +329,17 @@ int state_dir_conditions(const char *log, uint64_t last, enum bars_conditions *r
     free(at.list);
     if (e == 0)
         *ret = at.genesis.version >= PEER_VERSION_DEFAULTS ? at.conditions : CONDITIONS_NOT_LISTED;
+    return e;
+}
+
+int state_dir_names(const char *log, uint64_t last, struct settings *ret)
+{
+    struct known at = { .names = ret };
+
+    settings_init(ret);
+    const int e = follow(&at, log, last, NEED_SETTINGS);
+
+    free(at.list);
     return e;
 }
 

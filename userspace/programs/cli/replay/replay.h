@@ -6,6 +6,7 @@
  * replay_run.c      the loop: paces events, sends them, and saves the position
  * pace.c            when an event is due
  * target.h          the target: a file, another Sluice, datagrams
+ * target_types.c    which type an event has in another Sluice
  * replay_state.c    the saved state of a replay with a name
  * replay_manage.c   list, pause, resume, cancel
  *
@@ -27,6 +28,7 @@ struct replay_options {
     struct query_options query;                               /* which events, and of whom */
     const char *name;                                         /* NULL: no state is saved */
     const char *target, *speed, *gap_max, *form, *token_file; /* as given */
+    const char *divert; /* as in schema/misread.h; may be NULL */
     bool history, insecure_token, same_cluster, retries_forever, quiet, new_ids;
     enum replay_order order;
     const char *run; /* ends the new ids, also after a resume; NULL: events keep theirs */
@@ -51,6 +53,12 @@ struct replay_place {
 #define REPLAY_ID_BYTES 64u
 /* The id of the last event; "" if there was none. */
 const char *replay_place_id(char ret[REPLAY_ID_BYTES], const struct replay_place *place);
+
+/* Names an event for a message: "1-42-7 (id E17)". */
+struct replay_event_text {
+    char text[REPLAY_ID_BYTES + 80];
+};
+struct replay_event_text replay_event_text(const struct event_out *event);
 
 /* --- replay_options.c --- */
 extern const struct command_line replay_command_line;

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "schema/misread.h"
 
 static const char about[] =
     "sluice replay --from TIME --to TIME --target TARGET [options]\n"
@@ -78,6 +79,9 @@ static const struct flag flags[] = {
       "to another Sluice over TCP: retry through any outage (default: 30 s)" },
     { "same-cluster", NULL, FLAG_BOOL(same_cluster),
       "allow a replay to the cluster that the events come from" },
+    { "divert", "TYPE=NEW", FLAG_TEXT(divert),
+      "to another Sluice over TCP: send the events that its schema of TYPE\n"
+      "would misread as the type NEW; several pairs have commas between them" },
     { "quiet", NULL, FLAG_BOOL(quiet), "no progress, and no summary" },
     { .help = "\n"
               "Where from:" },
@@ -114,6 +118,11 @@ int replay_options_check(struct replay_options *o)
 
     if (o->target == NULL)
         return cli_usage("--target is missing: stdout, a file, tcp://HOST:PORT or udp://HOST:PORT");
+    if (o->divert != NULL && !misread_divert_is_valid(o->divert))
+        return cli_usage(MISREAD_DIVERT_USAGE);
+    if (o->divert != NULL && strncmp(o->target, "tcp://", strlen("tcp://")) != 0 &&
+        strncmp(o->target, "profile://", strlen("profile://")) != 0)
+        return cli_usage("--divert is for a target tcp://HOST:PORT or profile://NAME");
     o->pace = (struct pace){ 0 };
     if (o->speed != NULL && strcmp(o->speed, "max") != 0 &&
         (!positive(o->speed, "x", 1e6, &o->pace.speed) || o->pace.speed < 1e-3))

@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/protobuf/wire_copy.h"
 #include "base/thread/step_back.h"
+#include "base/utf8.h"
 #include "cli/replay/origin.h"
 #include "cli/replay/replay_state.h"
 #include "cli/replay/target.h"
@@ -45,6 +46,22 @@ const char *replay_place_id(char ret[REPLAY_ID_BYTES], const struct replay_place
         snprintf(ret, REPLAY_ID_BYTES, "%" PRIu64 "-%" PRIu64 "-%" PRIu32, place->epoch,
                  place->index, place->slot);
     return ret;
+}
+
+struct replay_event_text replay_event_text(const struct event_out *event)
+{
+    const struct replay_place place = { .epoch = event->epoch,
+                                        .index = event->index,
+                                        .slot = event->slot };
+    const struct wire id =
+        wire_find(wire_init(event->event, event->event_bytes), sluice_v1_Event_id_tag);
+    struct replay_event_text name;
+    char at[REPLAY_ID_BYTES];
+
+    snprintf(name.text, sizeof name.text, "%s (id %.*s)", replay_place_id(at, &place),
+             (int)wire_left(&id), (const char *)id.at);
+    utf8_make_plain(name.text);
+    return name;
 }
 
 /* --- between two events ----------------------------------------------------------------------- */

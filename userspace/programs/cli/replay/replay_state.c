@@ -44,6 +44,7 @@ static const struct {
     TEXT("gapMax", gap_max),
     TEXT("format", form),
     TEXT("tokenFile", token_file),
+    TEXT("divert", divert),
     TEXT("dir", query.dir),
     TEXT("socket", query.common.socket),
     TEXT("config", query.common.config),

@@ -15,10 +15,8 @@
 #include "base/clock.h"
 #include "base/protobuf/event_type.h"
 #include "cli/common/profile.h"
-#include "cli/common/type_names.h"
 #include "cli/replay/origin.h"
-#include "cli/send/send_tcp.h"
-#include "client/format.h"
+#include "cli/replay/target_types.h"
 #include "proto/wire.pb.h"
 
 #define BATCH_EVENTS 500u
@@ -30,9 +28,8 @@ struct target_send {
     struct send_udp *udp;
     struct send_batch batch;
     char addresses[PROFILE_NODES_MAX * (PROFILE_ADDRESS_MAX + 1)]; /* of a profile, with commas */
-    const struct query_options *origin;
-    struct settings *names; /* of the origin's types; NULL until one is needed */
-    uint64_t unknown;       /* events that were not sent, because the target lacks their type */
+    struct target_types types;
+    uint64_t unknown; /* events that were not sent, because the target lacks their type */
 };
 
 static int send_flush(struct target *t)
@@ -68,46 +65,22 @@ static int send_put(struct target *t, const struct event_out *event)
 
 /* --- over TCP --------------------------------------------------------------------------------- */
 
-/* A folder has names only for the types with a schema. */
-static int find_name(struct target_send *s, unsigned type, const char **ret)
-{
-    int rc = CLI_OK;
-
-    if (s->origin->dir != NULL) {
-        *ret = type_name(type);
-        return CLI_OK;
-    }
-    if (s->names == NULL) {
-        s->names = cli_alloc(sizeof *s->names);
-        rc = type_names_fetch(&s->origin->common, s->names);
-    }
-    *ret = s->names->name[type][0] != '\0' ? s->names->name[type] : NULL;
-    return rc;
-}
-
-/* Sends an event of the users' types with the number that its name has at the target. */
 static int tcp_put(struct target *t, const struct event_out *event)
 {
     struct target_send *s = (struct target_send *)t;
-    const unsigned type = event_type_get(event->event, event->event_bytes);
-    const char *name = NULL;
-    char clash[CLIENT_CLASH_BYTES];
-    int there, rc = type >= SETTINGS_CUSTOM_MIN ? find_name(s, type, &name) : CLI_OK;
+    unsigned type = 0;
+    int rc = target_types_find(&s->types, event, &type);
 
-    if (rc != CLI_OK || name == NULL)
-        return rc ?: send_put(t, event);
-    send_tcp_await_type(s->tcp, name);
-    there = client_await_type(s->tcp->client, name, 0);
-    if (there < 0 && client_type_clashes(s->tcp->client, type, name, clash))
-        return cli_error(CLI_REFUSED, "%s: register %s there first", clash, name);
-    if (there < 0) {
+    if (rc != CLI_OK)
+        return rc;
+    if (type == 0) {
         s->unknown++;
         return CLI_OK;
     }
     rc = send_put(t, event);
-    if (rc == CLI_OK)
+    if (rc == CLI_OK && type >= SETTINGS_CUSTOM_MIN)
         event_type_set(s->batch.data + s->batch.bytes - event->event_bytes, event->event_bytes,
-                       (unsigned)there);
+                       type);
     return rc;
 }
 
@@ -171,7 +144,7 @@ static void send_close(struct target *t)
 
     send_tcp_close(s->tcp);
     send_udp_close(s->udp);
-    free(s->names);
+    target_types_fini(&s->types);
     free(s);
 }
 
@@ -182,7 +155,6 @@ static struct target_send *open_any(struct target **ret, const struct replay_opt
 
     *ret = &s->target;
     s->target.kind = kind;
-    s->origin = &o->query;
     s->options = (struct send_options){ .address = address,
                                         .producer = o->producer,
                                         .token_file = o->token_file,
@@ -216,6 +188,15 @@ static int check_cluster(const struct target_send *s, const struct replay_option
                      s->options.address);
 }
 
+static int open_tcp(struct target_send *s, const struct replay_options *o)
+{
+    const int rc = send_tcp_open(&s->tcp, &s->options);
+
+    s->types.options = o;
+    s->types.tcp = s->tcp;
+    return rc ?: check_cluster(s, o);
+}
+
 static const struct target_kind tcp_kind = { tcp_put, send_flush, tcp_settle, tcp_end, send_close };
 
 int target_tcp_open(struct target **ret, const struct replay_options *o, const char *address)
@@ -226,7 +207,7 @@ int target_tcp_open(struct target **ret, const struct replay_options *o, const c
     if (cli_tls_files(&s->options.tls) % 3 != 0)
         return cli_usage("TLS needs all of --ca, --cert and --key (or $SLUICE_CA, "
                          "$SLUICE_CERT, $SLUICE_KEY)");
-    return send_tcp_open(&s->tcp, &s->options) ?: check_cluster(s, o);
+    return open_tcp(s, o);
 }
 
 /* Only the profile gives the files for TLS. The options and the environment are the source's. */
@@ -253,7 +234,7 @@ int target_profile_open(struct target **ret, const struct replay_options *o, con
         s->options.give_up_s = 0;
         s->options.retry_s = SEND_FOREVER_S;
     }
-    return send_tcp_open(&s->tcp, &s->options) ?: check_cluster(s, o);
+    return open_tcp(s, o);
 }
 
 int target_udp_open(struct target **ret, const struct replay_options *o, const char *address)
