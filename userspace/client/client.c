@@ -615,7 +615,7 @@ static int start_thread(struct sluice_client *c)
 /* Owns `reading`, which is NULL for a client that sends. `member` may be NULL. */
 static int client_open(struct sluice_client **ret, const struct sluice_options *options,
                        struct reading *reading, const struct sluice_member *member,
-                       const char *format, sluice_held_fn on_held)
+                       const char *format, sluice_held_fn on_held, bool copies)
 {
     struct sluice_client *c = calloc(1, sizeof(*c));
     int rc;
@@ -627,6 +627,7 @@ static int client_open(struct sluice_client **ret, const struct sluice_options *
     c->reading = reading;
     c->format = format;
     c->on_held = on_held;
+    c->copies = copies;
     pthread_mutex_init(&c->mutex, NULL);
     c->connection.fd = -1;
     c->wake_fd = -1;
@@ -668,7 +669,7 @@ int sluice_open(struct sluice_client **ret, const struct sluice_options *options
 
     if (rc < 0)
         return rc;
-    rc = client_open(ret, options, NULL, NULL, NULL, NULL);
+    rc = client_open(ret, options, NULL, NULL, NULL, NULL, false);
     if (rc < 0)
         sluice_ending_close(0);
     else
@@ -679,23 +680,18 @@ int sluice_open(struct sluice_client **ret, const struct sluice_options *options
 int sluice_open_for_format(struct sluice_client **ret, const struct sluice_options *options,
                            const char *name)
 {
-    return client_open(ret, options, NULL, NULL, name, NULL);
+    return client_open(ret, options, NULL, NULL, name, NULL, false);
+}
+
+int sluice_open_for_copies(struct sluice_client **ret, const struct sluice_options *options)
+{
+    return client_open(ret, options, NULL, NULL, NULL, NULL, true);
 }
 
 int sluice_open_for_held(struct sluice_client **ret, const struct sluice_options *options,
                          sluice_held_fn on_held)
 {
-    return client_open(ret, options, NULL, NULL, NULL, on_held);
-}
-
-const char *sluice_format_mapping(struct sluice_client *c)
-{
-    const char *mapping;
-
-    pthread_mutex_lock(&c->mutex);
-    mapping = c->mapping;
-    pthread_mutex_unlock(&c->mutex);
-    return mapping;
+    return client_open(ret, options, NULL, NULL, NULL, on_held, false);
 }
 
 size_t sluice_batch_bytes_max(struct sluice_client *c)
@@ -733,7 +729,7 @@ int sluice_ask_trades(struct sluice_client **ret, const struct sluice_options *o
     int rc = how->on_events && how->on_reading ? reading_check(options, how, NULL) : -EINVAL;
 
     rc = rc ?: reading_new(&reading, how, q, on_refusal);
-    return rc < 0 ? rc : client_open(ret, options, reading, NULL, NULL, NULL);
+    return rc < 0 ? rc : client_open(ret, options, reading, NULL, NULL, NULL, false);
 }
 
 int sluice_join(struct sluice_client **ret, const struct sluice_options *options,
@@ -753,7 +749,7 @@ int sluice_join(struct sluice_client **ret, const struct sluice_options *options
     const int rc =
         reading_check(options, &s, m->member_name) ?: reading_new(&reading, &s, NULL, NULL);
 
-    return rc ?: client_open(ret, options, reading, m, NULL, NULL);
+    return rc ?: client_open(ret, options, reading, m, NULL, NULL, false);
 }
 
 /* Waits for the last receipts, unless the program has just stopped waiting for them. */

@@ -14,6 +14,8 @@
  * sluice_close() does not wait. The name is borrowed until sluice_close(), and may be NULL. */
 int sluice_open_for_format(struct sluice_client **ret, const struct sluice_options *options,
                            const char *name);
+/* The same for events that were stored before: see Hello.copies in wire.proto. */
+int sluice_open_for_copies(struct sluice_client **ret, const struct sluice_options *options);
 /* Learns that a batch has its place in the log, and only waits for the other region (Held in
  * wire.proto). It runs like on_receipt, at most once for each attempt. */
 typedef void (*sluice_held_fn)(void *arg, void *user);

@@ -195,6 +195,7 @@ struct sluice_client {
     _Atomic bool types_may_be_old; /* as the last welcome said */
     uint64_t types_fresh_ns;       /* until then, a name that the last welcome lacks is unknown */
     const char *format;            /* format.h; NULL: no mapping is wanted */
+    bool copies;                   /* format.h */
     char *mapping;
     struct sluice_stats stats;
     _Atomic enum report_stage report_stage; /* only the thread ends REPORT_QUEUED */

@@ -554,6 +554,7 @@ int serve_greet(struct sluice_client *c, uint64_t deadline_ns)
     hello.reads = c->reading != NULL && !reading_request(c->reading)->has_known;
     strcpy(hello.producer, c->producer);
     hello.types_wanted = true;
+    hello.copies = c->copies;
     hello.held_wanted = c->on_held != NULL;
     snprintf(hello.format, sizeof(hello.format), "%s", c->format ? c->format : "");
     hello.token.size = (pb_size_t)c->options.token_bytes;

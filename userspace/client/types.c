@@ -130,3 +130,13 @@ int sluice_cluster_id(struct sluice_client *c, uint8_t *ret_id)
     pthread_mutex_unlock(&c->mutex);
     return rc;
 }
+
+const char *sluice_format_mapping(struct sluice_client *c)
+{
+    const char *mapping;
+
+    pthread_mutex_lock(&c->mutex);
+    mapping = c->mapping;
+    pthread_mutex_unlock(&c->mutex);
+    return mapping;
+}

@@ -12,8 +12,8 @@ import pytest
 import sluice
 from rule_rig import lines, put, reaches
 from schema_rig import Proto, event
-from sluice_cluster import Cluster
-from sluice_node import WORK, Node, stored, trade, wait_until
+from sluice_cluster import Cluster, Pki
+from sluice_node import WORK, Node, ev, stored, trade, wait_until
 
 FIRM = Proto("""syntax = "proto3";
 message fill { string account = 1; }
@@ -191,6 +191,42 @@ def test_what_a_schema_would_misread() -> None:
             variant(fields).register(there, "t1", "m")
         here.cli(*replay, "--type", "t1")
         assert [e["t1"] for e in lines(there, "query", "--type", "t1")] == [{"a": "A", "pnl": 101}]
+
+
+def test_a_replay_drops_no_body_that_does_not_fit() -> None:
+    """one is older than its schema, one needs a wider field than the target has, and one has no body"""
+    pki, narrow, wide = Pki("copies-pki"), variant("string a = 1; int32 n = 2;"), variant("string a = 1; int64 n = 2;")
+    secured = {"tls." + k: v for k, v in pki.node(1).items()}
+    with Node("wide") as here, Node("narrow") as there, Node("secured", ingest__tcp__tls="true", **secured) as far:
+        here.set("type.fill", "64")
+        bare = ev.Event(type=64, source="oms", id=b"bare", timestamp_ns=NOW).SerializeToString()
+        stored(here.port, [event(64, BODY, "good"), event(64, b"\x0a\x01\xff", "old"), bare])
+        wide.register(here, "fill", "m")
+        stored(here.port, [event(64, wide["m"](n=1 << 40), "wide"), event(64, BODY, "last")])
+        everything = types(here)
+        for node in there, far:
+            narrow.register(node, "fill", "m")
+
+        address = "127.0.0.1:%d" % there.port
+        export = here.cli("query", "--json").stdout
+        said = here.cli("send", "--history", "--address", address, "-", text=export, code=1).stderr
+        assert b"has not stored them" in said and [i for i, _ in types(there)] == ["good", "last"]
+        said = here.cli("replay", "--target", "tcp://" + address).stderr
+        assert b"3 events do not fit" in said and b"(id old): fill.a is not UTF-8" in said
+        assert types(there) == everything
+        wide.register(there, "fill", "m")
+        assert [e["fill"]["n"] for e in lines(there, "query") if e["id"] == "wide"] == [1 << 40]
+
+        def target(files: dict[str, str]) -> str:
+            profile = Path(WORK, "far.yaml")
+            profile.write_text(json.dumps({**files, "nodes": [{"id": 1, "name": "n", "ingest": "127.0.0.1:%d" % far.port}]}))
+            return "profile://%s" % profile
+
+        said = here.cli("replay", "--target", target(pki.client("producer", "feed")), code=4).stderr
+        assert b"(id old)" in said and b"fill.a is not UTF-8" in said and b"admin" in said
+        assert types(far) == [("good", "fill")]
+        here.cli("replay", "--target", target(pki.client("admin", "ann")))
+        assert types(far) == everything
 
 
 def test_a_rule() -> None:

@@ -157,11 +157,14 @@ static int take_hello(struct worker *w, struct connection *c, const struct frame
     if (!sender_has_role(w, c, hello.reads ? ROLE_READER : ROLE_PRODUCER))
         return hello.reads ? sluice_v1_ErrorCode_ERROR_READING_NOT_PERMITTED
                            : sluice_v1_ErrorCode_ERROR_NOT_PERMITTED;
+    const bool is_operator = c->who.is_local || (c->who.roles & ROLE_ADMIN) != 0;
+
     /* Live feeds have to be within skew.past_ms, because a feed that is years late has a wrong
      * clock or unit. An operator may state that old times are intended. */
-    if (hello.history && !c->who.is_local && (c->who.roles & ROLE_ADMIN) == 0)
+    if (hello.history && !is_operator)
         return sluice_v1_ErrorCode_ERROR_HISTORY_NOT_PERMITTED;
     c->history = hello.history;
+    c->copies = hello.copies && is_operator;
     c->reads = hello.reads;
     c->held_wanted = hello.held_wanted;
     c->state = CONN_OPEN;

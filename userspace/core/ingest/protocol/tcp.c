@@ -219,16 +219,17 @@ bool tcp_admit(struct worker *w, struct connection *c, const struct tcp_request 
             admit_flush(w); /* the decision is not for events that came before */
             w->stages.rates = (uint8_t)rates_decide(w, r->events);
         }
-        if (r->arrival != 0)
-            w->stages.arrival = r->arrival;
+        w->stages.arrival = r->arrival ?: usual;
         w->stages.history = c->history;
+        w->stages.copies = c->copies;
         w->stages.extra_is_checked = r->extra_is_checked;
         w->stages.is_retry = r->is_retry;
         if (w->tracer != NULL)
             w->tracer->parent = r->parent;
         sender_begin(w, c, r->events);
         sequence_admit(w, &r->batch, r->events, &request);
-        w->stages.history = w->stages.is_retry = w->stages.extra_is_checked = false;
+        w->stages.history = w->stages.copies = false;
+        w->stages.is_retry = w->stages.extra_is_checked = false;
         w->stages.arrival = usual;
         w->stages.rates = RATES_DECIDE_EACH;
     }

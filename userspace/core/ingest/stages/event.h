@@ -112,6 +112,7 @@ struct stages {
     uint8_t rates;           /* enum rates, for these events */
     bool extra_is_checked;   /* a mapper has written the events, and has checked their JSON */
     bool history;            /* an operator loads past events: skew.past_ms does not count */
+    bool copies;             /* an operator replays stored events: a body need not fit its schema */
     bool is_retry;           /* these events get DESC_RETRY */
     uint8_t arrival;         /* their DESC_ARRIVAL */
     uint64_t late_before_ns; /* an event up to this timestamp is late: see late.c ... */

@@ -27,6 +27,7 @@
  *                vendors take them from auctions and settlements.
  *   custom       its body fits the schema of its type, if there is one (schema/body.h).
  *                A node that may lack a change of it refuses nothing for good.
+ *                An operator's replay is exempt, because a stored event must not be dropped.
  *   enrichment   absent, because only Sluice sets it.
  *   bytes        at most event.bytes_max; a deep order book may have more.
  *   upgrade      nothing in it that a member of the cluster may not know.
@@ -287,7 +288,7 @@ static unsigned event_check(const struct stages *s, struct event *ev)
         return REASON(UTF8_INVALID);
     if (ev->traceparent.bytes != 0 && ev->traceparent.bytes != TRACE_BYTES)
         return REASON(VALUE_OUT_OF_RANGE);
-    if (!detail_valid(ev))
+    if (!detail_valid(ev) && !(s->copies && ev->type >= SETTINGS_CUSTOM_MIN))
         return ev->type >= SETTINGS_CUSTOM_MIN ? misfit_check(s, ev) : REASON(VALUE_OUT_OF_RANGE);
     return timestamp_check(c, ev, ev->receive_time_ns, s->history);
 }

@@ -55,6 +55,7 @@ struct connection {
     bool is_dismissed;              /* it gets no more receipts */
     bool receiving, sending, ended; /* ended: the client's side */
     bool history;                   /* an operator loads the past: Hello.history */
+    bool copies;                    /* an operator replays stored events: Hello.copies */
     bool reads;                     /* the client reads events, and sends none: Hello.reads */
     bool held_wanted;               /* Hello.held_wanted */
     uint32_t in_start, in_end;      /* unread bytes in the region */

@@ -115,7 +115,7 @@ unsigned sender_certificate_lapsed(const struct worker *w, const struct connecti
 unsigned sender_lapsed(const struct worker *w, struct connection *c)
 {
     const unsigned roles = (c->reads ? ROLE_READER : ROLE_PRODUCER) |
-                           (c->history && !c->who.is_local ? ROLE_ADMIN : 0);
+                           ((c->history || c->copies) && !c->who.is_local ? ROLE_ADMIN : 0);
 
     if (w->auth != NULL && ((int64_t)(w->now_unix_ns / NS_PER_S) >= c->who.until_s ||
                             !auth_holds(w->auth, &c->who, roles)))

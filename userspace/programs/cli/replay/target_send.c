@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/protobuf/event_type.h"
+#include "base/utf8.h"
 #include "cli/common/profile.h"
 #include "cli/replay/origin.h"
 #include "cli/replay/target_types.h"
@@ -30,6 +31,11 @@ struct target_send {
     char addresses[PROFILE_NODES_MAX * (PROFILE_ADDRESS_MAX + 1)]; /* of a profile, with commas */
     struct target_types types;
     uint64_t unknown; /* events that were not sent, because the target lacks their type */
+    struct {
+        uint64_t events; /* that were sent, although they do not fit the target's schema */
+        struct replay_event_text first;
+        char why[BODY_SENTENCE_BYTES]; /* of the first one */
+    } misfits;
 };
 
 static int send_flush(struct target *t)
@@ -65,6 +71,44 @@ static int send_put(struct target *t, const struct event_out *event)
 
 /* --- over TCP --------------------------------------------------------------------------------- */
 
+/* Waits for all receipts. A body that was refused ends the replay, so that the saved position stays
+ * before its event. */
+static int await_receipts(struct target_send *s)
+{
+    struct send_totals totals;
+    int rc = send_flush(&s->target);
+
+    if (rc == 0)
+        rc = send_tcp_settle(s->tcp);
+    send_tcp_totals(s->tcp, &totals);
+    if (rc == 0 && (totals.lost_place != UINT64_MAX || totals.answered < totals.events))
+        rc = cli_error(CLI_UNREACHABLE, "%s did not take all events in time", s->options.address);
+    if (rc != 0 || totals.by_reason[sluice_v1_Reason_BODY_INVALID] == 0)
+        return rc;
+    utf8_make_plain(totals.detail);
+    return cli_error(CLI_REFUSED,
+                     "%s has refused %s%s, which does not fit its schema: %s. Only an admin may "
+                     "copy such events: repeat the command with an admin's profile or certificate, "
+                     "or without TLS on the target's machine",
+                     s->options.address, s->misfits.events > 0 ? "the event " : "an event",
+                     s->misfits.first.text, totals.detail);
+}
+
+/* The receipt of the first event that does not fit shows whether the target takes such events. */
+static int note_misfit(struct target_send *s, const struct event_out *event, unsigned type)
+{
+    char why[BODY_SENTENCE_BYTES];
+
+    if (target_types_fit(&s->types, event, type, why))
+        return CLI_OK;
+    s->misfits.events++;
+    if (s->misfits.events > 1)
+        return CLI_OK;
+    s->misfits.first = replay_event_text(event);
+    strcpy(s->misfits.why, why);
+    return await_receipts(s);
+}
+
 static int tcp_put(struct target *t, const struct event_out *event)
 {
     struct target_send *s = (struct target_send *)t;
@@ -78,25 +122,15 @@ static int tcp_put(struct target *t, const struct event_out *event)
         return CLI_OK;
     }
     rc = send_put(t, event);
-    if (rc == CLI_OK && type >= SETTINGS_CUSTOM_MIN)
-        event_type_set(s->batch.data + s->batch.bytes - event->event_bytes, event->event_bytes,
-                       type);
-    return rc;
+    if (rc != CLI_OK || type < SETTINGS_CUSTOM_MIN)
+        return rc;
+    event_type_set(s->batch.data + s->batch.bytes - event->event_bytes, event->event_bytes, type);
+    return note_misfit(s, event, type);
 }
 
 static int tcp_settle(struct target *t, struct replay_place *place)
 {
-    struct target_send *s = (struct target_send *)t;
-    struct send_totals totals;
-    int rc = send_flush(t);
-
-    (void)place;
-    if (rc == 0)
-        rc = send_tcp_settle(s->tcp);
-    send_tcp_totals(s->tcp, &totals);
-    if (rc == 0 && (totals.lost_place != UINT64_MAX || totals.answered < totals.events))
-        rc = cli_error(CLI_UNREACHABLE, "%s did not take all events in time", s->options.address);
-    return rc;
+    return (void)place, await_receipts((struct target_send *)t);
 }
 
 static void say_refused(const struct send_totals *totals)
@@ -124,6 +158,11 @@ static int tcp_end(struct target *t)
     if (!s->options.quiet && totals.duplicates > 0 && totals.accepted == 0)
         fputs("  --new-ids lets a test cluster store the events again\n", stderr);
     say_refused(&totals);
+    if (s->misfits.events > 0)
+        cli_error(CLI_OK,
+                  "warning: %" PRIu64 " events do not fit their schema at the target, which keeps "
+                  "their raw bodies. The first is %s: %s",
+                  s->misfits.events, s->misfits.first.text, s->misfits.why);
     return totals.refused > 0 ? SEND_SOME_REFUSED : totals.unconfirmed > 0 ? SEND_UNCONFIRMED : 0;
 }
 
@@ -160,7 +199,7 @@ static struct target_send *open_any(struct target **ret, const struct replay_opt
                                         .token_file = o->token_file,
                                         .insecure_token = o->insecure_token,
                                         .history = o->history,
-                                        .mark_batches = true,
+                                        .is_replay = true,
                                         .quiet = o->quiet,
                                         .allow_missing_ids = true,
                                         .batch = BATCH_EVENTS,

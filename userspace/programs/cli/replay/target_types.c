@@ -10,6 +10,7 @@
 #include "cli/common/type_names.h"
 #include "client/format.h"
 #include "deliver/rule_event.h"
+#include "proto/event.pb.h"
 #include "schema/misread.h"
 #include "schema/schemas.h"
 
@@ -39,6 +40,7 @@ static int ask_for_schema(const struct target_types *t, const char *name, struct
 
     snprintf(format, sizeof format, MISREAD_SCHEMA_FORMAT "%s", name);
     options.format_name = format;
+    options.is_replay = false;
     int rc = send_tcp_open(&tcp, &options);
     const char *const json = rc == CLI_OK ? send_tcp_format(tcp) : NULL;
 
@@ -117,8 +119,40 @@ int target_types_find(struct target_types *t, const struct event_out *event, uns
 
     if (there < 0 && client_type_clashes(t->tcp->client, type, name, clash))
         return cli_error(CLI_REFUSED, "%s: register %s there first", clash, name);
+    (void)schema_there(t, name); /* for target_types_fit() */
     *ret = there < 0 ? 0 : (unsigned)there;
-    return CLI_OK;
+    return t->rc;
+}
+
+static bool has_custom(const struct event_out *event)
+{
+    struct wire w = wire_init(event->event, event->event_bytes);
+    const uint8_t *data;
+    uint32_t number, bytes;
+
+    while (wire_next_bytes(&w, &number, &data, &bytes)) {
+        if (number == sluice_v1_Event_custom_tag)
+            return true;
+    }
+    return false;
+}
+
+bool target_types_fit(const struct target_types *t, const struct event_out *event, unsigned type,
+                      char ret[BODY_SENTENCE_BYTES])
+{
+    const struct schema *const schema = type < SETTINGS_TYPES ? t->there[type].schema : NULL;
+
+    if (schema == NULL)
+        return true;
+    const struct wire body = misread_body_of(event->event, event->event_bytes);
+    struct body_check check = { 0 };
+
+    if (!has_custom(event))
+        check = (struct body_check){ .fault = BODY_MISSING, .field = schema->field };
+    else if (body_check(&check, schema->field, (struct body_cell){ wire_left(&body), body.at }))
+        return true;
+    body_sentence(ret, check.fault, check.field);
+    return false;
 }
 
 void target_types_fini(struct target_types *t)

@@ -27,6 +27,11 @@ struct target_types {
 /* Finds the number of the event's type at the target, or 0 if the target lacks the type. */
 int target_types_find(struct target_types *t, const struct event_out *event, unsigned *ret);
 
+/* Does the event fit the target's schema of a type that was found for it? If not, ret names the
+ * field. */
+bool target_types_fit(const struct target_types *t, const struct event_out *event, unsigned type,
+                      char ret[BODY_SENTENCE_BYTES]);
+
 void target_types_fini(struct target_types *t);
 
 #endif

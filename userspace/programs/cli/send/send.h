@@ -133,7 +133,7 @@ struct send_options {
     bool to_groups;
     char run_name[32]; /* the default producer for UDP */
     bool history;      /* over TCP: events of any year */
-    bool mark_batches; /* over TCP: each names the producer */
+    bool is_replay;    /* over TCP: each batch names the producer, and Hello.copies is set */
     bool udp, udp_receipts, now, allow_missing_ids, skip_bad, json_summary, quiet, text_ids;
     bool base64_ids;
     enum form_numbers numbers;

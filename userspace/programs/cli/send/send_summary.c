@@ -286,8 +286,8 @@ int send_summary(struct send_run *r, int rc)
     utf8_make_plain(t.detail);
     if (t.by_reason[sluice_v1_Reason_BODY_INVALID] > 0)
         send_error(0,
-                   "bodies do not fit their schema%s%s. Those that were stored before the schema "
-                   "stay stored",
+                   "bodies do not fit their schema%s%s. This run has not stored them. For events "
+                   "that a cluster has stored, use `sluice replay`, which also copies such bodies",
                    t.detail[0] != '\0' ? ", for example: " : "", t.detail);
     if (t.read_otherwise > 0)
         send_error(0,

@@ -307,13 +307,14 @@ static int client_open(struct send_tcp *t)
     options.requests_in_flight_max = o->requests_in_flight;
     options.allow_missing_ids = t->rollback.may_lack_ids = o->allow_missing_ids;
     options.history = t->history;
-    options.mark_batches = o->mark_batches;
+    options.mark_batches = o->is_replay;
     options.on_receipt = on_receipt;
     options.on_state = on_state;
     options.arg = t;
     t->client_options = options;
     t->begun_ns = clock_monotonic_ns();
-    int rc = sluice_open_for_format(&t->client, &options, o->format_name);
+    int rc = o->is_replay ? sluice_open_for_copies(&t->client, &options)
+                          : sluice_open_for_format(&t->client, &options, o->format_name);
 
     if (rc == 0) {
         sluice_recall_if(t->client, is_stale);
