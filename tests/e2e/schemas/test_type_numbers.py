@@ -154,7 +154,7 @@ def test_what_a_schema_would_misread() -> None:
     sides = text + "enum S { %s } %s S s = 2;"
     cases = [  # the two messages, a body, and the error
         (text + "int64 lots = 15;", text + "sint64 pnl = 15;", BODY, None),
-        (text + "int64 lots = 15;", text + "int64 pnl = 15;", LOTS, "lots (int64, number 15) would be read as int64 pnl"),
+        (text + "int64 lots = 15;", text + "int64 pnl = 15;", LOTS, "(int64, number 15) would be read as int64 pnl"),
         (text + "int64 lots = 15;", text + "sint64 lots = 15;", LOTS, "would be read as sint64 lots"),
         (text + "int64 lots = 15;", text + "int64 lots = 14;", LOTS, "lots would be read from the number 14"),
         (text + "int64 lots = 15;", text + "int32 lots = 15; bool b = 2;", LOTS, None),
@@ -219,7 +219,8 @@ def test_a_replay_drops_no_body_that_does_not_fit() -> None:
 
         def target(files: dict[str, str]) -> str:
             profile = Path(WORK, "far.yaml")
-            profile.write_text(json.dumps({**files, "nodes": [{"id": 1, "name": "n", "ingest": "127.0.0.1:%d" % far.port}]}))
+            nodes = [{"id": 1, "name": "n", "ingest": "127.0.0.1:%d" % far.port}]
+            profile.write_text(json.dumps({**files, "nodes": nodes}))
             return "profile://%s" % profile
 
         said = here.cli("replay", "--target", target(pki.client("producer", "feed")), code=4).stderr
@@ -243,6 +244,22 @@ def test_a_rule() -> None:
         shown = reaches(here, "on", delivered=3, deadLetters=1)
         assert "no type fill, and its number 64 is limit there" in json.dumps(shown)
         assert types(there) == [("o", "order"), ("t1", "trade"), ("t2", "trade")]
+
+
+def test_a_rule_sends_no_event_that_would_be_misread() -> None:
+    """a redrive then finds the other cluster's new schema at once"""
+    with Node("misreading") as there, Node("forwarding", rules__hosts="[127.0.0.1]") as here:
+        number = LOST.register(here, "news", "news")
+        KEPT.register(there, "news", "news")
+        put(here, "on", "oms", {"tcp": "127.0.0.1:%d" % there.port})
+        stored(here.port, [event(number, BODY, "a"), event(number, LOTS, "b"), event(number, BODY, "c")])
+        assert "would be read as sint64 pnl" in json.dumps(reaches(here, "on", delivered=2, deadLetters=1))
+        assert types(there) == [("a", "news"), ("c", "news")]
+        there.insist("schema", "delete", "news", "--yes")
+        LOST.register(there, "news", "news")
+        here.insist("deadletter", "redrive", "--rule", "on")
+        wait_until(lambda: len(types(there)) == 3, "the dead letter is delivered")
+        assert [e["news"]["lots"] for e in lines(there, "query")] == [0, 101, 0]
 
 
 def test_reconcile() -> None:

@@ -12,7 +12,6 @@
 #include "proto/event.pb.h"
 #include "schema/evolve.h"
 
-#define MISREAD_BYTES  240u
 #define TELL(ret, ...) (text_refuse(ret, MISREAD_BYTES, __VA_ARGS__) < 0)
 
 /* Have the two ever had a name in common? If two histories give a free number to fields with the
@@ -129,8 +128,8 @@ struct wire misread_body_of(const uint8_t *event, uint32_t bytes)
                      sluice_v1_Custom_body_tag);
 }
 
-static bool misreads(const struct schema *own, const struct schema *other, struct wire body,
-                     char ret[MISREAD_BYTES])
+bool misread_find(const struct schema *own, const struct schema *other, struct wire body,
+                  char ret[MISREAD_BYTES])
 {
     if (own == NULL || other == NULL)
         return false;
@@ -182,11 +181,11 @@ int misread_choose(const struct misread_target *t, const char *name, const struc
 {
     char how[MISREAD_BYTES], other[SETTINGS_NAME_BYTES];
     const char *chosen = name;
-    bool is_misread = misreads(own, t->schema_of(t->arg, name), body, how);
+    bool is_misread = misread_find(own, t->schema_of(t->arg, name), body, how);
 
     if (is_misread && misread_divert(t->divert, name, other)) {
         chosen = other;
-        is_misread = misreads(own, t->schema_of(t->arg, other), body, how);
+        is_misread = misread_find(own, t->schema_of(t->arg, other), body, how);
     }
     if (is_misread)
         return text_refuse(error, MISREAD_ERROR_BYTES,

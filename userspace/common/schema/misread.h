@@ -14,10 +14,15 @@
 #include "config/settings/settings.h"
 #include "schema/schema.h"
 
+#define MISREAD_BYTES         240u
 #define MISREAD_ERROR_BYTES   440u
 #define MISREAD_DIVERT_BYTES  256u /* = max_size of RecoveryRequest.divert */
 #define MISREAD_DIVERT_USAGE  "--divert takes TYPE=NEW, or several with commas between them"
 #define MISREAD_SCHEMA_FORMAT "schema:" /* with a type's name: see Hello.format */
+
+/* Would `other` misread a body of `own`? Then ret says how. Either schema may be NULL. */
+bool misread_find(const struct schema *own, const struct schema *other, struct wire body,
+                  char ret[MISREAD_BYTES]);
 
 /* Where events are copied to. */
 struct misread_target {
