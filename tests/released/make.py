@@ -3,9 +3,9 @@
 
     SLUICE_BIN=DIRECTORY_OF_THE_RELEASE'S_BINARIES tests/released/make.py tests/released/FOLDER [PART...]
 
-Without a PART it writes all but `upgraded`, `regions` and `packed_regions`. These parts are archives, each with what
-the log held at the end (`expected.json`: the chain's digest, and a hash over the place and bytes of every event).
-No event in them expires, and they have no certificates, so they do not age.
+Without a PART it writes all but `upgraded`, `regions`, `packed_regions` and `schema_regions`. These parts are archives,
+each with what the log held at the end (`expected.json`: the chain's digest, and a hash over the place and bytes
+of every event). No event in them expires, and they have no certificates, so they do not age.
 
     one            a node alone: every type of event, assigned ids, settings, a policy, indexes, risk scores
     upgraded       in place of `one`: that of 0.1, as the binaries have taken it over. Its dedupe index has files,
@@ -50,6 +50,7 @@ No event in them expires, and they have no certificates, so they do not age.
     regions        two regions of three nodes, after a failover: what the lost region had alone is in orphans/
     packed_regions in place of `regions`: the nodes have packs, so their orphans are packed, too
     secret_regions the same with keys, so their orphans are encrypted
+    schema_regions in place of `regions`: the lost region has also set a schema
 
 The other parts record the interfaces:
 
@@ -1025,7 +1026,7 @@ def heartbeats(target: str) -> None:
     pack("heartbeats", os.path.join(WORK, "heartbeats"), {"next": 6, "gaps": [[4, 4]]}, target)
 
 
-def two_regions(target: str, packed: bool, secret: bool = False) -> None:
+def two_regions(target: str, packed: bool, secret: bool = False, loses_schema: bool = False) -> None:
     more: dict[str, Any] = {"log.pack_padded_after_s": 0} if packed else {}
     if secret:
         more["encryption.keys_file"] = "./keys"
@@ -1046,6 +1047,10 @@ def two_regions(target: str, packed: bool, secret: bool = False) -> None:
         cluster[n].kill()
     with cluster[2].stream() as s:
         expect_equal(s.batch([trade("alone", b"%d" % n, n) for n in range(30)]).accepted, 30, "accepted")
+    if loses_schema:
+        schema_rig.Proto().register(cluster[2])
+        wait_until(lambda: all(cluster[n].cli("schema", "show", "execution", code=None).returncode == 0
+                               for n in (1, 2, 3)), "the region has the schema")
     for n in (1, 2, 3):
         cluster[n].kill()
     for n in (4, 5, 6):
@@ -1060,7 +1065,7 @@ def two_regions(target: str, packed: bool, secret: bool = False) -> None:
     with cluster[5].stream() as s:
         expect_equal(s.batch([trade("after", b"%d" % n, n) for n in range(20)]).accepted, 20, "accepted")
     cluster.together()
-    expected = contents(cluster[6])
+    expected = {**contents(cluster[6]), "lost_schemas": "set execution\n" if loses_schema else ""}
     cluster.stop()
     pack("regions", os.path.join(WORK, "regions"), expected, target)
 
@@ -1075,6 +1080,10 @@ def packed_regions(target: str) -> None:
 
 def secret_regions(target: str) -> None:
     two_regions(target, True, True)
+
+
+def schema_regions(target: str) -> None:
+    two_regions(target, False, loses_schema=True)
 
 
 def record(run: Callable[[list[str]], list[tuple[str, bool, int, Any, str]]], target: str, name: str) -> None:
@@ -1130,10 +1139,10 @@ def make(target: str, *parts: str) -> None:
     os.makedirs(target, exist_ok=True)
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, typed,
                   audit, editions, saved, claims, three, regions, packed_regions, secret_regions, commands,
-                  cluster_commands, requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups,
+                  schema_regions, cluster_commands, requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups,
                   skips, rollbacks, fixed, long_list, spilled, reopened, reopened_stream, heartbeats, joining, paused,
                   protocol, dismissed, settled, loads, schemas, bodies, stripes, configuration):
-        if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
+        if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions, schema_regions)):
             write(target)
 
 

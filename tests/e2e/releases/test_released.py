@@ -830,6 +830,7 @@ def test_regions(commit):
     files = json.loads(cluster[4].cli("cluster", "orphans", "--json").stdout)["orphans"]
     expect_equal([(f["events"], f["reconciled"]) for f in files], 3 * [(30, False)], "what is set aside")
     expect_equal([f["eventsCommitted"] for f in files], [30] * 3, "committed events, which the nodes had forgotten")
+    expect_equal([f["schemasText"] for f in files], 3 * [expected.get("lost_schemas", "")], "lost changes of schemas")
     r = json.loads(cluster[4].cli("cluster", "reconcile", "--json").stdout)
     expect_equal((r["accepted"], r["duplicates"], r["conflicts"]), (30, 60, 0), "reconciled")
     cluster.together()
