@@ -168,7 +168,8 @@ message Note { int32 level = 1; }
 message Fee { sint32 cents = 1; Note note = 2; }
 message Venue { Fee fee = 1; google.protobuf.Timestamp at = 2; }
 message Leg {
-  double price = 1; uint32 lots = 2; int32 offset = 3; optional int64 limit = 4; string id = 5; optional string desk = 6;
+  double price = 1; uint32 lots = 2; int32 offset = 3; optional int64 limit = 4;
+  string id = 5; optional string desk = 6;
   oneof party { bool is_own = 7; float share = 8; }
   Venue venue = 9; Note note = 10; optional int32 late = 100;
 }

@@ -83,7 +83,7 @@ static int find_values(struct cell *c, const struct event_vectors *events,
             is_misfit[i] = true;
         }
     }
-    *has_misfits |= memchr(is_misfit, true, events->rows) != NULL;
+    *has_misfits |= memchr(is_misfit, 1, events->rows) != NULL;
     return 0;
 }
 

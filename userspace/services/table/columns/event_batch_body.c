@@ -335,6 +335,6 @@ void event_batch_put_bodies(struct event_batch *b, const struct event_vectors *e
         for (uint32_t i = 0; i < n; i++)
             is_misfit[i] |= !put_cell(b, v, row + i, cell[i]);
     }
-    for (const bool *at = is_misfit; (at = memchr(at, true, (size_t)(is_misfit + n - at))); at++)
-        b->misfits++;
+    for (uint32_t i = 0; i < n; i++)
+        b->misfits += is_misfit[i];
 }
