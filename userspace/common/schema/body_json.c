@@ -31,7 +31,7 @@ __attribute__((always_inline)) static inline struct value number_of(char *made, 
                            made };
 }
 
-static struct value signed_of(char *made, int64_t n)
+__attribute__((always_inline)) static inline struct value signed_of(char *made, int64_t n)
 {
     return number_of(made, n < 0, n < 0 ? 0 - (uint64_t)n : (uint64_t)n, 0);
 }

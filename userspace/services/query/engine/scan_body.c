@@ -219,6 +219,14 @@ static void find_way(const struct scan *s, unsigned chunk, const struct schema_f
     }
 }
 
+/* Another processor has decoded the values, and rows in the order of time take turns among the
+ * runs. Unless it is inlined, gcc drops the call as one without effect. */
+__attribute__((always_inline)) static inline void prefetch_run(const struct stripe_vector *v,
+                                                               uint32_t row)
+{
+    __builtin_prefetch(&v->value[(row + 8) & v->mask]);
+}
+
 void scan_body_cells(const struct scan *s, const struct schema_field *f, const struct scan_row *row,
                      uint32_t n, struct body_cell *restrict ret, bool *is_misfit)
 {
@@ -233,12 +241,15 @@ void scan_body_cells(const struct scan *s, const struct schema_field *f, const s
             is_usual &= of[chunk].way == AS_STORED && of[chunk].all_have;
         }
     }
-    for (uint32_t i = 0; is_usual && i < n; i++)
+    for (uint32_t i = 0; is_usual && i < n; i++) {
+        prefetch_run(&of[row[i].chunk].value, row[i].row);
         ret[i] = cell_of(&of[row[i].chunk].value, wire, row[i].row);
+    }
     for (uint32_t i = 0; !is_usual && i < n; i++) {
         const struct making *m = &of[row[i].chunk];
         const uint32_t at = row[i].row;
 
+        prefetch_run(&m->value, at);
         if (!m->all_have && !scan_body_has(s, &m->place, at))
             ret[i] = (struct body_cell){ 0 };
         else if (m->way == AS_NS)
