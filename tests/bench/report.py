@@ -308,8 +308,10 @@ SECTIONS = [
             Row("schemas_ingest_ratio", "CPU time to store them", RATIO),
             Row("schemas_count_ratio", "a count with a filter on one number", RATIO),
             Row("schemas_filter_ratio", "the same filter, with four columns as Arrow", RATIO),
+            Row("schemas_nested_ratio", "a count with a filter on a number in a nested message", RATIO),
             *(Row("schemas_%s_ratio" % name.lower(), "time, symbol and two numbers as " + name, RATIO)
               for name in ("Arrow", "Parquet", "CSV", "JSON")),
+            Row("schemas_time_ratio", "time, symbol, a number and a Timestamp as Arrow", RATIO),
             Row("schemas_four_ratio", "two texts and two numbers as Arrow", RATIO),
             Row("schemas_whole_ratio", "all columns as Arrow", RATIO),
             Row("schemas_whole_json_ratio", "whole events as JSON", RATIO),
