@@ -1139,9 +1139,9 @@ def make(target: str, *parts: str) -> None:
     os.makedirs(target, exist_ok=True)
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, typed,
                   audit, editions, saved, claims, three, regions, packed_regions, secret_regions, commands,
-                  schema_regions, cluster_commands, requests, streams, wide, homes, grants, unfinished, withdrawn, narrow, groups,
-                  skips, rollbacks, fixed, long_list, spilled, reopened, reopened_stream, heartbeats, joining, paused,
-                  protocol, dismissed, settled, loads, schemas, bodies, stripes, configuration):
+                  schema_regions, cluster_commands, requests, streams, wide, homes, grants, unfinished, withdrawn,
+                  narrow, groups, skips, rollbacks, fixed, long_list, spilled, reopened, reopened_stream, heartbeats,
+                  joining, paused, protocol, dismissed, settled, loads, schemas, bodies, stripes, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions, schema_regions)):
             write(target)
 
