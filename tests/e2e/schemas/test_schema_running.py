@@ -2,6 +2,7 @@
 import asyncio
 import contextlib
 import gzip
+import itertools
 import json
 import os
 import pickle
@@ -9,6 +10,7 @@ import subprocess
 import time
 import urllib.parse
 import urllib.request
+import warnings
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -21,7 +23,7 @@ from schema_rig import Proto, event
 from sluice_node import BIN, WAIT_S, WORK, Node, field, free_port, number_field, stored, wait_until
 
 HTTP_PORT = free_port()
-node = Node("running", http__listen="127.0.0.1:%d" % HTTP_PORT)
+node = Node("running", http__listen="127.0.0.1:%d" % HTTP_PORT, rules__files_dir=WORK)
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -158,6 +160,64 @@ def test_a_dead_letter_names_the_field_that_does_not_fit() -> None:
     wait_until(lambda: len(lines(node, "deadletter", "list")) == 2, "both events are dead letters")
     assert sorted(letter["error"].partition(": ")[2] for letter in lines(node, "deadletter", "list")) == [
         "late.account is not UTF-8", "late.qty is outside the range of int32"]
+
+
+def store_a_misfit(name: str, number: int) -> dict[str, Any]:
+    """Stores three events before their schema, which the second does not fit. Returns a pattern for the others."""
+    node.set("type." + name, str(number))
+    stored(node.port, [event(number, number_field(1, qty) + number_field(2, 1), id_, name)
+                       for id_, qty in (("first", 5), ("misfit", 2 ** 40), ("last", 6))])
+    register(name, "int32 qty = 1; int32 lots = 2;")
+    return {name: {"qty": [{"numeric": [">", 0]}]}}
+
+
+@pytest.mark.parametrize("group", [False, True])
+def test_a_subscription_warns_if_its_pattern_reads_a_misfit(group: bool) -> None:
+    name = "unread%d" % group
+    where = store_a_misfit(name, 121 + group)
+    with connect(node) as client, warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+
+        def ids(reader: str, pattern: dict[str, Any], count: int) -> list[Any]:
+            events = client.subscribe(name + reader, pattern, start="first", group=group)
+            return [e.id for e in itertools.islice(events, count)]
+
+        assert ids("good", {name: {"lots": [1]}}, 3) == ["first", "misfit", "last"] and not caught
+        assert ids("bad", where, 2) == ["first", "last"]
+        assert [w.category for w in caught] == [sluice.MisfitWarning]
+        if not group:  # the warning also comes without any event
+            assert list(client.subscribe(where={name: {"qty": [7]}}, start="first", end="now")) == []
+            assert len(caught) == 2
+
+
+def test_http_and_tails_warn_if_their_pattern_reads_a_misfit() -> None:
+    where = json.dumps(store_a_misfit("unseen", 123))
+
+    def answer(**more: str) -> str:
+        query = urllib.parse.urlencode({"where": where, "from": "first", "to": "now", **more})
+        with urllib.request.urlopen("http://127.0.0.1:%d/subscribe?%s" % (HTTP_PORT, query), timeout=WAIT_S) as http:
+            return str(http.read().decode())
+
+    assert answer().count('event: warning\ndata: {"warning":"events may be left out') == 1
+    for more, key in ({}, "error"), ({"heartbeat-s": "3"}, "warning"):
+        *events, last = map(json.loads, answer(format="ndjson", **more).splitlines())
+        assert [e["unseen"]["qty"] for e in events] == [5, 6] and "do not fit" in last[key]
+    done = node.cli("tail", "--from", "first", "--no-follow", "--where", where)
+    assert len(done.stdout.splitlines()) == 2 and done.stderr.count(b"do not fit") == 1
+
+
+def test_only_the_rule_whose_pattern_reads_a_misfit_reports_it() -> None:
+    patterns = {"unruled": store_a_misfit("unruled", 124), "ruled": {"unruled": {"lots": [1]}}}
+    for name, pattern in patterns.items():
+        node.cli("rule", "set", name, "--pattern", json.dumps(pattern), "--target", "file:%s.jsonl" % name,
+                 "--from", "first")
+
+    def shown(name: str) -> str:
+        return str(node.cli("rule", "show", name, "--json").stdout.decode())
+
+    wait_until(lambda: "does not fit the schema" in shown("unruled"), "the rule reports the misfit")
+    wait_until(lambda: json.loads(shown("ruled"))["delivered"] == 3, "the other rule has delivered all")
+    assert "does not fit" not in shown("ruled")
 
 
 def test_a_descriptor_set_must_be_binary_and_not_compressed() -> None:

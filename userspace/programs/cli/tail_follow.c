@@ -91,7 +91,7 @@ static int take_warning(struct tailing *t, const struct admin_response *response
     if (rc != CLI_OK)
         return rc;
     fprintf(stderr, "sluice: warning: %s\n", end.warning);
-    t->is_in_doubt |= !end.epoch_is_pruned && end.withdrawal == 0; /* neither is a loss */
+    t->is_in_doubt |= !end.epoch_is_pruned && end.withdrawal == 0 && !end.has_misfits; /* no loss */
     return CLI_OK;
 }
 

@@ -19,7 +19,7 @@ from typing import Any, NamedTuple, TypeVar
 from . import _protobuf as pb
 from ._batches import Batch, Buffer, Commits, Position, Run, TableBatch
 from ._decode import events_of_frame
-from ._errors import AccessError, Error, GapWarning, RetentionError, TLSError
+from ._errors import AccessError, Error, GapWarning, MisfitWarning, RetentionError, TLSError
 from ._event import Event
 from ._log import log
 from ._network import Cluster, Connection
@@ -71,6 +71,7 @@ class Frame(NamedTuple):
     revokes: bool
     missed: RetentionError | None
     withdrawal: Withdrawal | None
+    has_misfits: bool
 
     def is_notice(self) -> bool:
         return bool(self.revokes or self.missed or self.assignment or self.withdrawal)
@@ -94,7 +95,7 @@ def read_frame(fields: list[tuple[int, Any]]) -> Frame:
             (missed.position, missed.epoch), missed.shares = position, tuple(gap.get(2, b""))
         return Frame(events, shares, position, top.get(6, b"").decode(), assignment,
                      dict(assigned).get(4, b"").decode(), bool(top.get(10)), missed,
-                     read_withdrawal(top[12]) if 12 in top else None)
+                     read_withdrawal(top[12]) if 12 in top else None, bool(top.get(13)))
     except (ValueError, TypeError, AttributeError):
         raise ConnectionError("the node has sent an invalid frame") from None
 
@@ -278,8 +279,8 @@ class Member(Loop[T]):
             self.try_acknowledge()
 
     def handle(self, frame: Frame) -> Iterator[Callback]:
-        if frame.warning:
-            warnings.warn(f"{self.of._claim.name}: {frame.warning}", GapWarning)  # Python shows each text only once
+        if frame.warning:  # with the name, because Python shows each text only once
+            warnings.warn(f"{self.of._claim.name}: {frame.warning}", MisfitWarning if frame.has_misfits else GapWarning)
         if frame.assignment:
             yield from self.revoke(answers=False)
             yield from self.assign(frame.assignment, frame.rollback_warning)

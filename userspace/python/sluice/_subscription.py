@@ -17,8 +17,8 @@ from . import _protobuf as pb
 from ._batches import Batch, Buffer, Commits, Position, Run, TableBatch
 from ._decode import events_of_frame
 from ._epochs import are_unordered
-from ._errors import (AccessError, Error, GapWarning, HasPosition, InUseError, RequestError, RetentionError,
-                      RollbackError, StaleWarning, TLSError, require)
+from ._errors import (AccessError, Error, GapWarning, HasPosition, InUseError, MisfitWarning, RequestError,
+                      RetentionError, RollbackError, StaleWarning, TLSError, require)
 from ._event import Event
 from ._finder import Finder, Freshness
 from ._log import log
@@ -404,7 +404,7 @@ class Reader(Loop[T]):
                 types, self.acked = self.connection.types, self.acked or ""
                 position, self.epoch = top.get(2, b"").decode(), top.get(4, 0)
                 if warning := top.get(6):
-                    warnings.warn(warning.decode(), GapWarning)
+                    warnings.warn(warning.decode(), MisfitWarning if top.get(13) else GapWarning)
                 if 12 in top:
                     self.withdrawal = read_withdrawal(top[12])
                 self.has_ended = self.has_ended and not self.ends_too_early(position)

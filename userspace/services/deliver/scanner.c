@@ -41,7 +41,7 @@ struct reader {
     uint64_t live_from;  /* backfills from this record on are passed over */
     uint32_t backfilled; /* so many of the record at hand */
     bool wants_risk;
-    bool is_served, has_matches, has_expired; /* by the record at hand */
+    bool is_served, has_matches, has_expired, has_misfits; /* by the record at hand */
 };
 
 struct scanner {
@@ -156,6 +156,35 @@ static void tell_backfill(struct reader *r)
     r->backfilled = 0;
 }
 
+/* The set does not say which of its patterns has read a field that does not fit. */
+static void find_misfits(struct scanner *s)
+{
+    for (uint32_t i = 0; i < s->patterns; i++) {
+        struct reader *r = &s->reader[i];
+        const struct pattern *p = runner_definition(r->runner)->pattern;
+
+        s->view.has_misfit = false;
+        if (r->is_served && !r->has_misfits && p != NULL)
+            r->has_misfits = pattern_match_event(p, &s->view) == 0 && s->view.has_misfit;
+    }
+}
+
+static void tell_misfits(struct reader *r, uint64_t index)
+{
+    static struct report_limit limit;
+
+    report_every(&limit, 60 * NS_PER_S, REPORT_WARN, "rule_passes_misfits",
+                 "the rule %s passes over events of record %" PRIu64
+                 ", because its pattern reads a field that does not fit the schema",
+                 runner_rule(r->runner)->name, index);
+    runner_complain(
+        r->runner, false,
+        "events up to record %" PRIu64
+        " were passed over, because the pattern reads a field that does not fit the schema",
+        index);
+    r->has_misfits = false;
+}
+
 static void match_event(struct scanner *s, const struct cursor *c, const struct log_record *record,
                         const struct block_view *view, uint32_t slot)
 {
@@ -177,6 +206,8 @@ static void match_event(struct scanner *s, const struct cursor *c, const struct 
                         s->type_name);
     if (n == 0) /* no log has anything else */
         n = pattern_set_match(s->set, &s->view, s->found);
+    if (n >= 0 && s->view.has_misfit && !expired)
+        find_misfits(s);
     for (int k = 0; k < n; k++) {
         struct reader *r = &s->reader[s->found[k]];
 
@@ -226,6 +257,8 @@ static void scan_events(struct scanner *s, const struct cursor *c)
 
         if (r->has_expired)
             tell_expired(r, record->index);
+        if (r->has_misfits)
+            tell_misfits(r, record->index);
         if (r->backfilled > 0)
             tell_backfill(r);
         if (r->has_matches)

@@ -22,6 +22,10 @@ void filter_init(struct filter *f, const struct query *q);
 bool filter_wants(const struct filter *f, const struct block_view *view, uint32_t slot);
 
 #define MATCHER_ERROR_BYTES 512u
+/* For a reader that follows the log, once has_misfits is set. */
+#define MATCHER_MISFITS_TEXT                                                                       \
+    "events may be left out, because the pattern reads fields that do not fit their schema in "    \
+    "some of them; the pattern {\"schemaError\": [{\"exists\": true}]} finds those"
 
 struct matcher {
     const struct schemas *schemas; /* the last ones that it has fitted */

@@ -31,6 +31,7 @@ struct tail_filter {
     struct filter filter;
     struct matcher matcher;
     struct recall recall;
+    bool has_told_misfits;
 };
 
 /* Returns 0, or -EMSGSIZE for a block whose events overlap. No sealed block has such events. */
@@ -312,6 +313,14 @@ static void warn_of_withdrawal(struct admin_connection *c, const struct record_s
         put_heartbeat(c, log, now_ns);
 }
 
+static void warn_of_misfits(struct admin_connection *c)
+{
+    const sluice_v1_QueryEnd end = { .has_misfits = true, .warning = MATCHER_MISFITS_TEXT };
+
+    connection_reply(c, false, ADMIN_BODY_QUERY_END, sluice_v1_QueryEnd_fields, &end);
+    c->tail.filter->has_told_misfits = true;
+}
+
 bool tail_is_due(const struct admin_connection *c, const struct record_source *log, uint64_t now_ns)
 {
     if (is_heartbeat_due(&c->tail, now_ns))
@@ -367,8 +376,12 @@ int tail_work(struct admin_answerer *a, struct admin_connection *c, uint64_t now
         confirmation_await(&c->tail, &a->source.log, now_ns);
     if (c->tail.look_ns != 0 || !follower_is_due(f, &a->source.log))
         return 0;
-    if (recall_run(recall, f, &a->source.log, &receiver, TAIL_RECORDS_PER_TURN, &fault) !=
-        FOLLOW_OK)
+    const enum follow_code code =
+        recall_run(recall, f, &a->source.log, &receiver, TAIL_RECORDS_PER_TURN, &fault);
+
+    if (c->tail.filter->matcher.has_misfits && !c->tail.filter->has_told_misfits)
+        warn_of_misfits(c);
+    if (code != FOLLOW_OK)
         fail(c, &fault);
     else if (recall->has_notice)
         warn_of_withdrawal(c, &a->source.log, now_ns);

@@ -177,13 +177,16 @@ static ssize_t put_position(struct follower *f, char *to, const char *position, 
     return stpcpy(at, "\n\n") - to;
 }
 
-/* Writes a warning, unless the reader would take its line for an event. reason may be NULL. */
+/* A plain reader of NDJSON would take a warning's line for an event. */
+static bool takes_warnings(const struct follower *f) { return f->is_sse || f->heartbeat_s != 0; }
+
+/* reason may be NULL. */
 static size_t put_warning(const struct follower *f, char *to, const char *sentence, size_t bytes,
                           const char *reason)
 {
     char *at;
 
-    if (!f->is_sse && f->heartbeat_s == 0)
+    if (!takes_warnings(f))
         return 0;
     at = stpcpy(to, f->is_sse ? "event: warning\ndata: {\"warning\":" : "{\"warning\":");
     at += text_json_put(at, sentence, bytes);
@@ -192,6 +195,17 @@ static size_t put_warning(const struct follower *f, char *to, const char *senten
         at += text_json_put(at, reason, strlen(reason));
     }
     return (size_t)(stpcpy(at, f->is_sse ? "}\n\n" : "}\n") - to);
+}
+
+static void fail_for_misfits(struct follower *f, struct http_connection *c)
+{
+    const sluice_v1_Error error = {
+        .code = sluice_v1_ErrorCode_ERROR_SUBSCRIPTION,
+        .message = "events may be left out, because the pattern reads fields that do not fit their "
+                   "schema in some of them; with heartbeat-s, this is only a warning"
+    };
+
+    fail(f, c, &error);
 }
 
 /* Sends a piece of the frame. In NDJSON, that is nothing if the frame has only a position. */
@@ -212,6 +226,11 @@ static void put_piece(struct follower *f, struct http_connection *c, uint64_t no
             !(type == WIRE_LENGTH ? wire_bytes(&f->left, &data, &bytes)
                                   : wire_varint(&f->left, &number))) {
             http_abort(c); /* subscription.c writes no such frame */
+            return;
+        }
+        if (field == sluice_v1_Events_has_misfits_tag && !takes_warnings(f)) {
+            http_put(c, f->piece, n);
+            fail_for_misfits(f, c);
             return;
         }
         if (field == sluice_v1_Events_events_tag)

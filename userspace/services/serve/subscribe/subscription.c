@@ -12,7 +12,6 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
-#include "base/format_rest.h"
 #include "base/job/budget.h"
 #include "net/heartbeat.h"
 #include "query/answer/live.h"
@@ -30,13 +29,9 @@
 #define RECEIPTED_NS         (2 * NS_PER_S) /* the longest wait for events that have a receipt */
 #define EVENT_HEAD_BYTES_MAX 4u             /* tag, and the length of 64 KiB */
 #define END_BYTES_MAX        64u            /* position, end and epoch */
-#define FRAME_EVENTS_DEFAULT 1000u          /* for a member of a group */
+#define MISFITS_BYTES_MAX    (sizeof MATCHER_MISFITS_TEXT + 8) /* the warning and its flag */
+#define FRAME_EVENTS_DEFAULT 1000u                             /* for a member of a group */
 #define FRAME_EVENTS_MAX     4096u
-
-_Static_assert(POSITION_TEXT_BYTES == sizeof((sluice_v1_Error *)0)->position &&
-                   sizeof((struct follow_fault *)0)->message ==
-                       sizeof((sluice_v1_Error *)0)->message,
-               "an error has room for a fault");
 
 /* The part of a subscription that only the member of a group has. */
 struct membership {
@@ -59,7 +54,8 @@ struct subscription {
     struct follow_fault fault; /* it is told after the events in front of it */
     struct fixed_rollback rollback;
     struct recall recall;
-    bool warns_of_withdrawals;   /* the reader does not know Events.withdrawn */
+    bool warns_of_withdrawals; /* the reader does not know Events.withdrawn */
+    bool has_told_misfits;
     struct follow_fault warning; /* about `after` */
     bool is_name_past_doubt;     /* the warning is that of warn_of_moved_name() */
     struct ingestion_id begun;   /* the position after which it began */
@@ -74,42 +70,6 @@ struct subscription {
     uint64_t last_at_open; /* the node's last record when the subscription was opened */
     struct body body;
 };
-
-/* --- errors ----------------------------------------------------------------------------------- */
-
-unsigned subscription_fail(sluice_v1_Error *ret, unsigned code, const char *format, ...)
-{
-    *ret = (sluice_v1_Error){ .code = (sluice_v1_ErrorCode)code };
-    FORMAT_REST(ret->message, sizeof ret->message, format);
-    return code;
-}
-
-/* Returns 0 if the follower has no fault. */
-static unsigned tell_fault(const struct subscription *s, sluice_v1_Error *ret)
-{
-    static const unsigned code[] = {
-        [FOLLOW_NOT_READY] = CODE(NOT_READY),     [FOLLOW_AHEAD] = CODE(NOT_READY),
-        [FOLLOW_INVALID] = CODE(SUBSCRIPTION),    [FOLLOW_TAKEN_BACK] = CODE(TAKEN_BACK),
-        [FOLLOW_PRUNED] = CODE(LOG_BEGINS_LATER), [FOLLOW_EXPIRED] = CODE(LOG_BEGINS_LATER),
-    };
-    char position[POSITION_TEXT_BYTES] = "";
-
-    *ret = (sluice_v1_Error)sluice_v1_Error_init_zero;
-    if (s->fault.code == FOLLOW_OK)
-        return 0;
-    if (s->fault.resume.index != 0)
-        position_text(position, &s->fault.resume);
-    if (s->fault.code == FOLLOW_TAKEN_BACK)
-        subscription_fail(
-            ret, CODE(TAKEN_BACK),
-            "%s has removed events: subscribe again after %s, and drop the later events "
-            "that you have",
-            position_cause_text(s->fault.cause), position);
-    else
-        subscription_fail(ret, code[s->fault.code], "%s", s->fault.message);
-    memcpy(ret->position, position, sizeof position);
-    return ret->code;
-}
 
 /* --- opening ---------------------------------------------------------------------------------- */
 
@@ -204,7 +164,7 @@ static unsigned open_place(struct subscription *s, const struct record_source *l
         return 0; /* the name may be further on */
     if (is_unconfirmed && !s->has_after && !r->from_first && f->start > last)
         return fail_unconfirmed(ret_error);
-    return tell_fault(s, ret_error);
+    return subscription_tell_fault(&s->fault, ret_error);
 }
 
 /* For a subscription that has its place. A member's past comes with each assignment. */
@@ -335,7 +295,7 @@ unsigned subscription_resume(struct subscription *s, const struct record_source 
     fixed_rollback_check(&s->rollback, &s->follower, &s->begun, &s->fault);
     if (name->is_new && !s->has_after && s->follower.name.epoch > 1)
         fixed_rollback_warn_of_new_name(&s->warning);
-    return tell_fault(s, ret_error);
+    return subscription_tell_fault(&s->fault, ret_error);
 }
 
 /* A consumer that has got events may have exited without reading the error behind them. */
@@ -536,6 +496,18 @@ static void put_notice(struct subscription *s)
         put_text(b, sluice_v1_Events_warning_tag, s->recall.notice.message);
 }
 
+/* Warns once that the pattern may have left out events. Returns whether this frame does so. */
+static bool put_misfits(struct subscription *s)
+{
+    if (!s->matcher.has_misfits || s->has_told_misfits)
+        return false;
+    put_text(&s->body, sluice_v1_Events_warning_tag, MATCHER_MISFITS_TEXT);
+    put_tag(&s->body, sluice_v1_Events_has_misfits_tag, WIRE_VARINT);
+    put_varint(&s->body, 1);
+    s->has_told_misfits = true;
+    return true;
+}
+
 static void put_end(struct subscription *s)
 {
     char position[POSITION_TEXT_BYTES];
@@ -626,7 +598,7 @@ unsigned subscription_fill(struct subscription *s, const struct record_source *l
             ret_error, CODE(NOT_READY),
             "this node does not have the newest events yet, so it cannot read up to now");
     }
-    s->body = (struct body){ .at = to, .end = to + room - END_BYTES_MAX };
+    s->body = (struct body){ .at = to, .end = to + room - END_BYTES_MAX - MISFITS_BYTES_MAX };
     if (s->member != NULL)
         s->body.end -= EVENT_HEAD_BYTES_MAX + FRAME_EVENTS_MAX; /* for the events' shares */
     if (s->told_ns == 0 && s->warning.code != FOLLOW_OK)
@@ -636,17 +608,19 @@ unsigned subscription_fill(struct subscription *s, const struct record_source *l
                  "this node is behind its cluster, so the subscription may lack the newest events");
     if (s->matcher.pattern != NULL)
         s->matcher.type_name = log->type_names(log->arg);
-    if (s->fault.code == FOLLOW_OK)
+    /* A frame has only one warning, so a pattern that may cause another waits for the next. */
+    if (s->fault.code == FOLLOW_OK && (s->body.at == to || !s->matcher.reads_bodies))
         (void)recall_run(&s->recall, &s->follower, log, &receiver, RECORDS_PER_FILL, &s->fault);
     const bool has_notice = s->fault.code == FOLLOW_OK && s->recall.has_notice;
+    const bool is_empty = !put_misfits(s) && s->body.events == 0;
 
     if (has_notice)
         put_notice(s);
     fixed_rollback_check(&s->rollback, &s->follower, s->told_ns != 0 ? &s->told : &s->begun,
                          &s->fault);
-    if (s->body.events == 0 && s->fault.code != FOLLOW_OK && !owes_epoch(s))
-        return is_fault_due(s, now_ns) ? tell_fault(s, ret_error) : 0;
-    if (s->body.events == 0 && !has_notice && !s->follower.ended && !is_progress_due(s, now_ns))
+    if (is_empty && s->fault.code != FOLLOW_OK && !owes_epoch(s))
+        return is_fault_due(s, now_ns) ? subscription_tell_fault(&s->fault, ret_error) : 0;
+    if (is_empty && !has_notice && !s->follower.ended && !is_progress_due(s, now_ns))
         return 0;
     if (subscription_has_caught_up(s))
         s->follower.at = s->member->shares.until;

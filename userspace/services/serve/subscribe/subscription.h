@@ -19,6 +19,7 @@
 #include "proto/entry.pb.h"
 #include "proto/wire.pb.h"
 #include "query/follow/position.h"
+#include "serve/subscribe/error.h"
 #include "serve/subscribe/request_check.h"
 #include "store/state/share_rollback.h"
 #include "store/state/stuck.h"
@@ -28,10 +29,6 @@
 #define SUBSCRIPTION_ROOM_MIN (72u * 1024)
 
 struct subscription;
-
-/* Fills in an error, and returns its code. */
-__attribute__((format(printf, 3, 4))) unsigned
-subscription_fail(sluice_v1_Error *ret, unsigned code, const char *format, ...);
 
 /* 0 or an ErrorCode; then ret_error is filled in, but for `closing`. */
 unsigned subscription_open(struct subscription **ret, const struct record_source *log,
