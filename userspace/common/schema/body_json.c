@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <math.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "base/clock.h"
@@ -12,7 +13,12 @@
 #include "base/text.h"
 #include "schema/body.h"
 
-#define QUICK_DIGITS 7u /* digits_put_scaled() writes these in one step */
+#define QUICK_DIGITS 7u  /* digits_put_scaled() writes these in one step */
+#define SCALE_MAX    22u /* 10^22 is exact as a double, and times a mantissa it fits into 128 bits */
+
+static const double power[SCALE_MAX + 1] = { 1,    1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
+                                             1e8,  1e9,  1e10, 1e11, 1e12, 1e13, 1e14, 1e15,
+                                             1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22 };
 
 static struct value text_of(const void *text, size_t bytes)
 {
@@ -41,8 +47,6 @@ __attribute__((always_inline)) static inline struct value signed_of(char *made, 
 __attribute__((always_inline)) static inline bool
 take_decimal(char *made, double x, bool is_float, unsigned digits_max, struct value *ret)
 {
-    static const double power[] = { 1,   1e1, 1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
-                                    1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15 };
     const double size = fabs(x);
     unsigned scale = digits_max;
 
@@ -59,6 +63,50 @@ take_decimal(char *made, double x, bool is_float, unsigned digits_max, struct va
     return true;
 }
 
+/* As number_of(), also for a number below 1 with more decimals than that takes. */
+static struct value fraction_of(char *made, bool is_negative, uint64_t digits, unsigned scale)
+{
+    const unsigned zeros = scale - MIN(scale, DECIMAL_SCALE_MAX);
+    const struct value v = number_of(made + zeros, is_negative, digits, scale - zeros);
+
+    if (zeros > 0)
+        memcpy(made, &"-0.0000"[!is_negative], is_negative + strlen("0.") + zeros);
+    return (struct value){ VALUE_NUMBER, v.bytes + zeros, made };
+}
+
+/* A computed number needs up to 17 digits, and printf() takes 13 times as long for those. This
+ * rounds x = mantissa / 2^shift to more and more decimals in exact arithmetic, until the result is
+ * nearer to x than to x's neighbours. */
+static bool take_rounded(char *made, double x, bool is_float, struct value *ret)
+{
+    const int bits = is_float ? FLT_MANT_DIG : DBL_MANT_DIG;
+    int exponent;
+
+    if (!(fabs(x) >= 1e-6 && fabs(x) < (double)(1ull << (bits - 1))))
+        return false;
+    const uint64_t mantissa = (uint64_t)(frexp(fabs(x), &exponent) * (double)(1ull << bits));
+    const int shift = bits - exponent;
+    const int whole_digits_max = (int)floor(exponent * (M_LN2 / M_LN10)) + 1;
+    const unsigned __int128 half = (unsigned __int128)1 << (shift - 1);
+    unsigned scale = (unsigned)MAX((is_float ? FLT_DIG : DBL_DIG) - whole_digits_max, 0);
+
+    for (unsigned __int128 ten = (unsigned __int128)power[scale]; scale <= SCALE_MAX;
+         scale++, ten *= 10) {
+        const unsigned __int128 exact = mantissa * ten;
+        const unsigned __int128 digits =
+            (exact + half - 1 + (exact >> shift) % 2) >> shift; /* to even */
+        const unsigned __int128 rounded = digits << shift;
+
+        /* A neighbour is `ten` away, or half of that below a power of two. */
+        if (rounded >= exact ? 2 * (rounded - exact) < ten
+                             : (powerof2(mantissa) ? 4 : 2) * (exact - rounded) < ten) {
+            *ret = fraction_of(made, x < 0, (uint64_t)digits, scale);
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The fewest digits that are read back as the same number. */
 static struct value real_of(char *made, double x, bool is_float)
 {
@@ -68,6 +116,8 @@ static struct value real_of(char *made, double x, bool is_float)
     if (is_float ? take_decimal(made, x, true, FLT_DIG, &v)
                  : take_decimal(made, x, false, QUICK_DIGITS, &v) ||
                        take_decimal(made, x, false, DBL_DIG, &v))
+        return v;
+    if (take_rounded(made, x, is_float, &v))
         return v;
     if (!isfinite(x))
         return word_of(isnan(x) ? "NaN" : x > 0 ? "Infinity" : "-Infinity");
