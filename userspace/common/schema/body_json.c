@@ -14,7 +14,7 @@
 #include "schema/body.h"
 
 #define QUICK_DIGITS 7u  /* digits_put_scaled() writes these in one step */
-#define SCALE_MAX    22u /* 10^22 is exact as a double, and times a mantissa it fits into 128 bits */
+#define SCALE_MAX    22u /* 10^22 is exact as a double, and times a mantissa has 127 bits */
 
 static const double power[SCALE_MAX + 1] = { 1,    1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
                                              1e8,  1e9,  1e10, 1e11, 1e12, 1e13, 1e14, 1e15,
