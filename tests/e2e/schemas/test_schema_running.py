@@ -193,14 +193,14 @@ def test_a_subscription_warns_if_its_pattern_reads_a_misfit(group: bool) -> None
 def test_http_and_tails_warn_if_their_pattern_reads_a_misfit() -> None:
     where = json.dumps(store_a_misfit("unseen", 123))
 
-    def answer(**more: str) -> str:
-        query = urllib.parse.urlencode({"where": where, "from": "first", "to": "now", **more})
+    def answer(more: str = "") -> str:
+        query = urllib.parse.urlencode({"where": where, "from": "first", "to": "now"}) + more
         with urllib.request.urlopen("http://127.0.0.1:%d/subscribe?%s" % (HTTP_PORT, query), timeout=WAIT_S) as http:
             return str(http.read().decode())
 
     assert answer().count('event: warning\ndata: {"warning":"events may be left out') == 1
-    for more, key in ({}, "error"), ({"heartbeat-s": "3"}, "warning"):
-        *events, last = map(json.loads, answer(format="ndjson", **more).splitlines())
+    for more, key in ("", "error"), ("&heartbeat-s=3", "warning"):
+        *events, last = map(json.loads, answer("&format=ndjson" + more).splitlines())
         assert [e["unseen"]["qty"] for e in events] == [5, 6] and "do not fit" in last[key]
     done = node.cli("tail", "--from", "first", "--no-follow", "--where", where)
     assert len(done.stdout.splitlines()) == 2 and done.stderr.count(b"do not fit") == 1
