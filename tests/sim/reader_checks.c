@@ -162,7 +162,8 @@ void reader_checks_opened(struct program *p, const struct record_source *log)
 }
 
 /* A new run of a named program has to learn of the lost events that earlier runs have got, unless
- * the name is lost, too, or two failovers have competed. */
+ * the name is lost, too, or two failovers have competed. Nor can a log know that a program has gone
+ * back to the lost region after it was told (design/groups.md#limits). */
 static void note_untold(struct program *p, const struct record_source *log)
 {
     const struct history *was = p->read_from, *h = p->log;
@@ -173,7 +174,7 @@ static void note_untold(struct program *p, const struct record_source *log)
         p->untold = 0;
         return;
     }
-    if (p->after.index != 0 || was == NULL || h->parent != was)
+    if (p->after.index != 0 || was == NULL || h->parent != was || p->told_in == h)
         return;
     for (uint64_t i = was->committed; i > p->named_index; i--) {
         if (p->has[i] != 0 && epoch_at(h, i) != epoch_at(was, i) &&

@@ -170,10 +170,12 @@ static void move_name(const struct program *p, const struct ingestion_id *to)
     send_changes(p, &c, 1);
 }
 
-static void note_told(const struct program *p)
+static void note_told(struct program *p)
 {
-    if (subscription_told_epoch(p->subscription) != 0)
-        move_name(p, &(struct ingestion_id){ 0 });
+    if (subscription_told_epoch(p->subscription) == 0)
+        return;
+    move_name(p, &(struct ingestion_id){ 0 });
+    p->told_in = p->log;
 }
 
 /* The hold of a run that has crashed is released for it, since it would last most of a run. */
