@@ -23,9 +23,9 @@ def send(at, source, events=EVENTS):
 
 
 def first_file(member):
-    """The first record that is still on the disk."""
-    names = [f for f in os.listdir(os.path.join(member.data, "log")) if f.endswith(".seg")]
-    return min(int(name[17:33], 16) for name in names)
+    """The first record that is still on the disk, in a segment or a pack. The markers of packs begin otherwise."""
+    names = [f for f in os.listdir(os.path.join(member.data, "log")) if f.startswith("0")]
+    return min(int(f[17:33] if f.endswith(".seg") else f[:16], 16) for f in names if f.endswith((".seg", ".pack")))
 
 
 def count(member, *options):

@@ -44,7 +44,7 @@ def take_space(node, leave=0):
 
 
 def segments(node):
-    return sorted(n for n in os.listdir(os.path.join(node.data, "log")) if n.endswith(".seg"))
+    return sorted(n for n in os.listdir(os.path.join(node.data, "log")) if n.startswith("0") and n.endswith(".seg"))
 
 
 class Load:

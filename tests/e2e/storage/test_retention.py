@@ -40,7 +40,7 @@ def seen(node):
 
 
 def segments(node):
-    return sorted(n for n in os.listdir(os.path.join(node.data, "log")) if n.endswith(".seg"))
+    return sorted(n for n in os.listdir(os.path.join(node.data, "log")) if n.startswith("0") and n.endswith(".seg"))
 
 
 def indexed(node):
