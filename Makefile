@@ -13,8 +13,15 @@ GEN   := $(OUT)/gen
 
 # A newer compiler has new warnings, and they must not stop a user's build.
 STRICT  := $(if $(WERROR),-Werror)
-CC      := gcc
-CSTD    := -std=gnu17
+# The code needs GCC 16 or clang 22 (deploy/libraries.sh). Debian 12 and 13 have only the second.
+CLANG   := $(if $(shell command -v clang-22),clang-22,clang)
+HAS_GCC := $(shell [ "$$(gcc -dumpversion | cut -d. -f1)" -ge 16 ] 2>/dev/null && echo 1)
+CC      := $(if $(and $(HAS_GCC),$(filter-out fuzz,$(BUILD))),gcc,$(CLANG))
+CXX     := $(subst clang,clang++,$(subst gcc,g++,$(CC)))
+CSTD    := -std=gnu23
+# Without this, GCC lets `{ 0 }` clear only a union's first member, and leaves padding as it is. Structs with both are
+# stored and sent. clang clears them by itself.
+ZEROED  := $(if $(findstring clang,$(CC)),,-fzero-init-padding-bits=all)
 WARN    := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith \
            -Wvla -Wformat=2 -Wundef -Wno-unused-parameter $(STRICT)
 ARCH    := $(shell uname -m)
@@ -23,7 +30,7 @@ MARCH   := -march=x86-64-v2
 else
 MARCH   := -march=armv8-a+crc
 endif
-HARDEN  := -fstack-protector-strong -fPIE $(if $(SYSROOT),--sysroot=$(SYSROOT))
+HARDEN  := -fstack-protector-strong -fPIE $(ZEROED) $(if $(SYSROOT),--sysroot=$(SYSROOT))
 CFLAGS_release := -O2 $(if $(DEBUG),-g) -D_FORTIFY_SOURCE=2
 CFLAGS_debug   := -O0 -g3
 # -g1 has functions and lines, which is all that a report needs, and compiles in three quarters of the time.
@@ -39,9 +46,10 @@ GOLD           := $(if $(shell command -v ld.gold),-fuse-ld=gold)
 LDFLAGS_asan   := -fsanitize=address,undefined $(GOLD)
 LDFLAGS_tsan   := -fsanitize=thread $(GOLD)
 LDFLAGS_fuzz   := -fsanitize=address,undefined $(GOLD)
-ifeq ($(BUILD),fuzz)
-CC      := clang
+ifneq ($(findstring clang,$(CC)),)
 WARN    += -Wno-gnu-alignof-expression -Wno-gnu-variable-sized-type-not-at-end
+# Tests leave the rest of a struct 0, wait in loops for callbacks, and have long texts in lists.
+$(OUT)/tests/%.o: private CFLAGS += -Wno-missing-field-initializers -Wno-for-loop-analysis -Wno-string-concatenation
 endif
 ifeq ($(CFLAGS_$(BUILD)),)
 $(error BUILD=$(BUILD) is not one of release, debug, asan, tsan, fuzz)
@@ -73,8 +81,8 @@ LDFLAGS  := -pie -Wl,-z,relro,-z,now $(LDFLAGS_$(BUILD)) $(if $(SYSROOT),--sysro
 LDLIBS    = -lprotobuf-nanopb $(PKG_LIBS) -lm -lpthread
 
 # The programs for the kernel: the same for every BUILD. x86 headers ask for the machine's name.
-BPF_CC     := clang
-BPF_CFLAGS := -O2 -g -Wall -Wextra $(STRICT) -Wno-unused-parameter -target bpf -mcpu=v3 -D__$(ARCH)__ \
+BPF_CC     := $(CLANG)
+BPF_CFLAGS := $(CSTD) -O2 -g -Wall -Wextra $(STRICT) -Wno-unused-parameter -target bpf -mcpu=v3 -D__$(ARCH)__ \
               -I$(SYSROOT)/usr/include/$(ARCH)-linux-gnu $(if $(PLANT),-DPLANT_$(PLANT))
 # Ubuntu's bpftool in PATH works only with the running kernel's package, but that of any kernel will do here.
 BPFTOOL    := $(or $(lastword $(wildcard /usr/lib/linux-tools/*/bpftool)), \
@@ -116,7 +124,8 @@ deps: ## install the packages that the build, the tests and the static checks ne
 RAFT := 0.22.1
 NEEDS = CC='$(CC) $(PKG_CFLAGS) $(if $(SYSROOT),--sysroot=$(SYSROOT))' PKG_CONFIG='$(PKG_CONFIG)' deploy/libraries.sh \
         $(patsubst raft,raft=$(RAFT),$(LINKED)) $(LOADED) libnghttp2 header:nanopb:pb.h header:llhttp:llhttp.h \
-        header:wslay:wslay/wslay.h $(addprefix program:,protoc $(or $(NANOPB_PLUGIN),protoc-gen-nanopb) $(BPF_CC) $(BPFTOOL))
+        header:wslay:wslay/wslay.h $(addprefix program:,protoc $(or $(NANOPB_PLUGIN),protoc-gen-nanopb) $(BPFTOOL)) \
+        compiler:$(BPF_CC)
 
 libraries: ## list the libraries and tools that the build needs, and what is found of them
 	@$(NEEDS)
@@ -219,7 +228,7 @@ $(OUT)/wan: $(OUT)/tests/netns/wan.o
 UNIT += $(OUT)/unit/test_libsluice_cxx
 $(OUT)/unit/test_libsluice_cxx: tests/unit/client/test_libsluice_cxx.cc $(OUT)/libsluice.a
 	@mkdir -p $(@D)
-	@$(if $(filter fuzz,$(BUILD)),clang++,g++) -std=c++17 -Wall -Wextra $(STRICT) -Iuserspace $(CFLAGS_$(BUILD)) $(LDFLAGS) -o $@ $^ -lprotobuf-nanopb -lssl -lcrypto -lpthread
+	@$(CXX) -std=c++23 -Wall -Wextra $(STRICT) -Iuserspace $(CFLAGS_$(BUILD)) $(LDFLAGS) -o $@ $^ -lprotobuf-nanopb -lssl -lcrypto -lpthread
 
 # Programs as users of the last release wrote them, with the library of now. Its header comes first, in place of the frozen one.
 $(OUT)/released/%: tests/released/%.c $(OUT)/libsluice.a
@@ -381,7 +390,7 @@ bench-page: clients ## measure for docs/reference/performance.md and the README,
 build/commit-%/build/release/sluiced:
 	@rm -rf build/commit-$* && mkdir -p build/commit-$*
 	@git archive -o build/commit-$*.tar $* && tar -xf build/commit-$*.tar -C build/commit-$* && rm build/commit-$*.tar
-	@$(MAKE) -s -j$$(nproc) -C build/commit-$* BUILD=release PLANT= all >/dev/null
+	@$(MAKE) -s -j$$(nproc) -C build/commit-$* BUILD=release PLANT= WERROR= CC='$(CC) $(ZEROED)' BPF_CC=$(BPF_CC) all >/dev/null
 
 bench-release: build/commit-$(RELEASE)/build/release/sluiced ## measure this build and the commit RELEASE (default: the last release) in pairs
 	@$(MAKE) -s -j$$(nproc) BUILD=release all build/release/bench/bench_release

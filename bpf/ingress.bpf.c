@@ -252,7 +252,7 @@ __noinline int judge_shadow(struct facts *f)
     return f ? judge(f, NULL, 1) : REASON_SOURCE_DENIED;
 }
 
-_Static_assert((DROP_SAMPLE_BYTES & (DROP_SAMPLE_BYTES - 1)) == 0, "a mask");
+static_assert((DROP_SAMPLE_BYTES & (DROP_SAMPLE_BYTES - 1)) == 0, "a mask");
 
 /* Returns how many bytes it has put into the ring. */
 static __noinline __u32 sample(struct passage *g, __u32 reason)

@@ -57,7 +57,7 @@ static __always_inline __u16 load_be16(const __u8 *p) { return (__u16)(p[0] << 8
     })
 #endif
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "addresses are put together so");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "addresses are put together so");
 #define MAPPED_PREFIX 0xffff0000ull /* bytes 8..11 of ::ffff:0:0/96 */
 
 /* The transport header at `at`; the IP payload from there on has l4_bytes. */

@@ -145,6 +145,6 @@ static __always_inline struct policy_verdict policy_datagram(const struct policy
     return v;
 }
 
-_Static_assert((POLICY_TYPES & (POLICY_TYPES - 1)) == 0, "masks");
+static_assert((POLICY_TYPES & (POLICY_TYPES - 1)) == 0, "masks");
 
 #endif

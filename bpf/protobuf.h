@@ -211,8 +211,8 @@ static __always_inline __u32 quick_event(const __u8 *p, __u32 left, __u8 *ret_ty
     *ret_type = p[3];
     return head + bytes;
 }
-_Static_assert((WALK_EVENTS & (WALK_EVENTS - 1)) == 0, "a mask");
-_Static_assert(POLICY_TYPES == 128, "a varint of one byte is a type");
+static_assert((WALK_EVENTS & (WALK_EVENTS - 1)) == 0, "a mask");
+static_assert(POLICY_TYPES == 128, "a varint of one byte is a type");
 
 /* A batch without events, which is a heartbeat, begins with its producer and then its number. */
 static __always_inline int is_heartbeat(const __u8 *data, const __u8 *frame_end, __u32 bytes)

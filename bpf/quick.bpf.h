@@ -28,7 +28,7 @@
  * none from a comparison of two registers. */
 #define BOUNDED(v, mask) __asm__ volatile("%0 &= %1" : "+r"(v) : "i"(mask))
 
-_Static_assert(QUICK_FIELDS <= WALK_STEPS && QUICK_BYTES < WALK_BYTES, "the walk sees as much");
+static_assert(QUICK_FIELDS <= WALK_STEPS && QUICK_BYTES < WALK_BYTES, "the walk sees as much");
 
 static __always_inline const void *lookup(void *map, __u32 key)
 {

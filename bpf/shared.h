@@ -228,13 +228,12 @@ static inline __u32 socket_index(__u32 interface, __u32 queue, __u32 class)
     return (interface * XDP_QUEUES_MAX + queue) * XDP_CLASSES + class;
 }
 
-_Static_assert(sizeof(struct policy_type) == 24 && sizeof(struct policy) == 128 * 24 + 32,
-               "layout");
-_Static_assert(sizeof(struct policy_cell) == 64, "one cache line each");
-_Static_assert(sizeof(struct xdp_interface) == 16, "no padding");
-_Static_assert(sizeof(struct xdp_cpu) < 32768, "a per-CPU value");
-_Static_assert(REASONS < 32, "sample_mask");
-_Static_assert((XDP_INTERFACES_MAX & (XDP_INTERFACES_MAX - 1)) == 0, "masks");
-_Static_assert((XDP_QUEUES_MAX & (XDP_QUEUES_MAX - 1)) == 0 && XDP_CLASSES == 4, "socket_index()");
+static_assert(sizeof(struct policy_type) == 24 && sizeof(struct policy) == 128 * 24 + 32, "layout");
+static_assert(sizeof(struct policy_cell) == 64, "one cache line each");
+static_assert(sizeof(struct xdp_interface) == 16, "no padding");
+static_assert(sizeof(struct xdp_cpu) < 32768, "a per-CPU value");
+static_assert(REASONS < 32, "sample_mask");
+static_assert((XDP_INTERFACES_MAX & (XDP_INTERFACES_MAX - 1)) == 0, "masks");
+static_assert((XDP_QUEUES_MAX & (XDP_QUEUES_MAX - 1)) == 0 && XDP_CLASSES == 4, "socket_index()");
 
 #endif

@@ -11,7 +11,6 @@
 #ifndef SLUICE_CLUSTER_CLUSTER_H
 #define SLUICE_CLUSTER_CLUSTER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/thread/ring.h"
@@ -80,15 +79,15 @@ struct cluster_schedule {
  * have work, however many there are. */
 struct cluster_common {
     /* Written by the workers: a bit for each link, by cluster_link_bit(). */
-    _Alignas(RING_CACHE_LINE) _Atomic uint64_t submitted; /* its ring may have blocks */
-    _Alignas(RING_CACHE_LINE) _Atomic uint64_t holders;   /* it is woken when region_* change */
+    alignas(RING_CACHE_LINE) _Atomic uint64_t submitted; /* its ring may have blocks */
+    alignas(RING_CACHE_LINE) _Atomic uint64_t holders;   /* it is woken when region_* change */
     /* The workers' queues for datagrams (ingest/blocks/datagram_queue.h). */
     struct cluster_queued {
         _Atomic uint64_t events, bytes;
         _Atomic uint64_t dropped;   /* events without room, since the queues were last empty */
         _Atomic uint64_t abandoned; /* events that were still queued at a stop */
     } queued;
-    _Alignas(RING_CACHE_LINE) struct cluster_schedule schedule; /* written by both sides */
+    alignas(RING_CACHE_LINE) struct cluster_schedule schedule; /* written by both sides */
 
     /* The rest is written by the cluster thread.
      *
@@ -97,7 +96,7 @@ struct cluster_common {
      * word, hear a majority of each? No, when there has been none for a second. All of it is of the
      * node's epoch, which is set before an index of that: in another one there are other entries.
      */
-    _Alignas(RING_CACHE_LINE) _Atomic uint64_t region_index;
+    alignas(RING_CACHE_LINE) _Atomic uint64_t region_index;
     _Atomic uint64_t region_epoch;
     _Atomic bool region_reached;
     _Atomic uint64_t region_lost_ns; /* since when it could not (monotonic); 0: it could, or there
@@ -118,7 +117,7 @@ struct cluster_common {
     _Atomic bool tracks_consecutive; /* all members know EventBatch.consecutive */
     struct wake *wake;               /* the cluster thread's; cluster_start() sets it */
 
-    _Alignas(RING_CACHE_LINE) struct pulse pulse; /* changes in every turn */
+    alignas(RING_CACHE_LINE) struct pulse pulse; /* changes in every turn */
 };
 
 /* Between one worker and the cluster thread. Both rings hold struct block and are large enough for

@@ -18,7 +18,7 @@
 #define WAIT_NS    (100 * NS_PER_MS) /* a wait for an index looks so often if all is over */
 #define WATCHED_NS (500 * NS_PER_MS) /* a thread that was only paused gets this long to resume */
 
-static _Thread_local bool is_impatient;
+static thread_local bool is_impatient;
 
 int cluster_fail(struct cluster *c, int error, const char *format, ...)
 {

@@ -28,8 +28,8 @@
 #define CLUSTER_WATCHERS_MAX            64u /* threads that follow the log, and waits */
 #define RECONCILE_BLOCKS                4u  /* at once */
 #define CLUSTER_CONFIGURATION_BYTES_MAX 4096u
-_Static_assert(CLUSTER_CONFIGURATION_BYTES_MAX == PEER_CONFIGURATION_BYTES_MAX,
-               "what is kept can be sent");
+static_assert(CLUSTER_CONFIGURATION_BYTES_MAX == PEER_CONFIGURATION_BYTES_MAX,
+              "what is kept can be sent");
 
 /* A message between nodes that is not the engine's: a frame of a type from PEER_POST_FIRST on. */
 struct node_post {

@@ -7,7 +7,6 @@
 #ifndef SLUICE_CLUSTER_GAPS_H
 #define SLUICE_CLUSTER_GAPS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/entry.pb.h"

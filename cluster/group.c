@@ -15,7 +15,7 @@
 #define RESPONSE_NS_MAX    (600 * NS_PER_MS)
 
 struct group_pool {
-    _Alignas(LOG_ALIGN) uint8_t buffer[GROUP_JOINED_MAX][BLOCK_BUFFER_BYTES];
+    alignas(LOG_ALIGN) uint8_t buffer[GROUP_JOINED_MAX][BLOCK_BUFFER_BYTES];
     struct block block[GROUP_JOINED_MAX]; /* a block without parts is free */
 };
 

@@ -8,7 +8,6 @@
 #define SLUICE_CLUSTER_PULSE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/clock.h"

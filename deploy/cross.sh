@@ -11,7 +11,7 @@ root=$PWD/build/sysroot-arm64
 packages=(liburing-dev libuv1-dev libraft-dev libssl-dev libsodium-dev libxxhash-dev libzstd-dev zlib1g-dev libnanopb-dev libyaml-dev
   libjansson-dev libcmocka-dev libcurl4-openssl-dev libnghttp2-dev libnats-dev librdkafka-dev libbpf-dev libxdp-dev linux-libc-dev
   libwslay-dev libexpat1-dev libarchive-dev libsystemd-dev)
-tools=(gcc-aarch64-linux-gnu qemu-user-static)
+tools=(gcc-aarch64-linux-gnu qemu-user-static) # that gcc is too old to compile, but has the linker and libgcc
 
 say() { printf 'cross: %s\n' "$*" >&2; }
 
@@ -53,7 +53,7 @@ export PKG_CONFIG_LIBDIR=$root/usr/lib/aarch64-linux-gnu/pkgconfig:$root/usr/sha
 targets=("$@")
 build=build/release-aarch64
 [ ${#targets[@]} -gt 0 ] || targets=(all "$build/unit/test_hash" "$build/unit/test_quick_json")
-make -s -j"$(nproc)" BUILD=release ARCH=aarch64 CC=aarch64-linux-gnu-gcc SYSROOT="$root" "${targets[@]}"
+make -s -j"$(nproc)" BUILD=release ARCH=aarch64 CC="clang-22 --target=aarch64-linux-gnu --gcc-toolchain=/usr" SYSROOT="$root" "${targets[@]}"
 [ $# -eq 0 ] || exit 0
 run=(qemu-aarch64-static -L "$root" -E "LD_LIBRARY_PATH=$root/lib/aarch64-linux-gnu:$root/usr/lib/aarch64-linux-gnu")
 for program in sluiced sluice; do

@@ -38,7 +38,7 @@ add() {
 add_set() {
   case $1 in
     build)
-      add gcc libc6-dev make pkgconf clang bpftool nanopb libnanopb-dev protobuf-compiler
+      add gcc libc6-dev make pkgconf clang-22 bpftool nanopb libnanopb-dev protobuf-compiler
       add liburing-dev libuv1-dev libraft-dev libssl-dev libsodium-dev libxxhash-dev libzstd-dev zlib1g-dev
       add libyaml-dev libjansson-dev libcurl4-openssl-dev libnghttp2-dev libllhttp-dev
       add libexpat1-dev libarchive-dev libsystemd-dev
@@ -64,7 +64,7 @@ add_set() {
       ;;
     lint)
       add_set build
-      add g++ git libcmocka-dev libclang-rt-dev valgrind clang-format cppcheck shellcheck flake8 mypy eslint
+      add g++ git libcmocka-dev libclang-rt-22-dev valgrind clang-format cppcheck shellcheck flake8 mypy eslint
       add golang-go default-jdk-headless # the example producers
       ;;
     producers) add_set build; add golang-go protoc-gen-go golang-google-protobuf-dev default-jdk-headless libprotobuf-java ;;
@@ -145,7 +145,7 @@ find_missing() {
   for p in "${packages[@]}"; do
     case $p in
       libraft-dev) pkg-config --exact-version=$raft raft 2>/dev/null ;;
-      gcc | g++ | clang | clang-format | npm | containerd) command -v "$p" >/dev/null ;;
+      gcc | g++ | clang-format | npm | containerd) command -v "$p" >/dev/null ;;
       nginx-light) [ -x /usr/sbin/nginx ] ;; # the service of one that is there stays as it is
       nodejs) command -v node >/dev/null ;;
       default-jdk-headless) command -v javac >/dev/null ;;

@@ -4,7 +4,8 @@
 #   libraries.sh NEED...
 #
 # A NEED is a package of pkg-config (NAME, or NAME=VERSION for exactly that version), a library that pkg-config may not
-# know (header:NAME:FILE), or a tool (program:NAME). $CC is the compiler with its flags, and $PKG_CONFIG is pkg-config.
+# know (header:NAME:FILE), a tool (program:NAME), or a further compiler (compiler:NAME). $CC is the compiler with its
+# flags, and $PKG_CONFIG is pkg-config.
 # Exit: 0 all is found; 1 not, and one message on stderr names all that is missing.
 set -euo pipefail
 
@@ -14,11 +15,17 @@ missing=()
 found() { printf '  %-18s %s\n' "$1" "$2"; }
 lacks() { found "$1" "MISSING${2:+ ($2)}"; missing+=("$1${2:+ ($2)}"); }
 
-for need in "program:${cc[0]}" "program:$pkg_config" "$@"; do
+for need in "compiler:${cc[0]}" "program:$pkg_config" "$@"; do
   IFS=':=' read -r first second third <<<"$need"
   case $first in
     program)
       if command -v "$second" >/dev/null; then found "${second##*/}" found; else lacks "$second"; fi ;;
+    compiler)
+      if printf '#if __GNUC__ < 16 && __clang_major__ < 22\n#error\n#endif\n' | "$second" -E -x c - >/dev/null 2>&1; then
+        found "${second##*/}" "$("$second" -dumpversion)"
+      else
+        lacks "$second" "GCC 16, clang 22, or newer"
+      fi ;;
     header)
       if "${cc[@]}" -E -include "$third" -x c /dev/null >/dev/null 2>&1; then found "$second" found; else lacks "$second" "$third"; fi ;;
     *)

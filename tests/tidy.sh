@@ -44,7 +44,7 @@ tests/rooms.py || rc=1
 for f in cluster "userspace/common/base userspace/common/config userspace/common/net userspace/common/telemetry"; do
   mapfile -t files < <(for folder in $f; do git ls-files "$folder/*.c"; done)
   lines=$(cat "${files[@]}" | wc -l)
-  asserts=$(cat "${files[@]}" | grep -cE '\b(assert|_Static_assert)\(')
+  asserts=$(cat "${files[@]}" | grep -cE '\b(assert|static_assert)\(')
   [ $((asserts * 1000)) -ge $((lines * 20)) ] || bad "$f: $asserts assertions in $lines lines (wanted: 20 per 1,000)"
 done
 have=$(git ls-files 'tests/*.c' 'tests/*.h' 'tests/*.py' 'tests/*.sh' | xargs cat | wc -l)

@@ -54,8 +54,8 @@ enum step {
     STEP_OPEN_BODY,
     STEPS
 };
-_Static_assert((unsigned)STEPS <= STRIPE_FIELDS && STRIPE_COLUMNS_MAX <= 256, "a step is a byte");
-_Static_assert(STRIPE_CHUNK_ROWS <= EVENT_VECTOR_ROWS, "a chunk fits into a vector");
+static_assert((unsigned)STEPS <= STRIPE_FIELDS && STRIPE_COLUMNS_MAX <= 256, "a step is a byte");
+static_assert(STRIPE_CHUNK_ROWS <= EVENT_VECTOR_ROWS, "a chunk fits into a vector");
 
 static inline bool stripe_has_texts(const struct stripe_column *c)
 {

@@ -19,7 +19,7 @@
 struct slab {
     struct slab *next;
     size_t used, room;
-    _Alignas(LINE_BYTES) uint8_t data[];
+    alignas(LINE_BYTES) uint8_t data[];
 };
 
 static const uint64_t zero[1 + STRIPE_SLACK_BYTES / sizeof(uint64_t)];

@@ -24,7 +24,7 @@
 #define TRIES_MAX   10u          /* while a node removes the segments that are to be copied */
 #define LIVE_BYTES  (512u << 10) /* beside a node, whose writes wait for this one */
 
-_Static_assert(PIECE_BYTES % LOG_ALIGN == 0, "O_DIRECT");
+static_assert(PIECE_BYTES % LOG_ALIGN == 0, "O_DIRECT");
 
 /* --- the copy --------------------------------------------------------------------------------- */
 

@@ -16,7 +16,7 @@
 
 #define GENESIS_INDEX_MIN 2u /* after the first members */
 
-_Static_assert(sizeof((struct node_state *)0)->log_id == COPY_LOG_ID_BYTES, "the same id");
+static_assert(sizeof((struct node_state *)0)->log_id == COPY_LOG_ID_BYTES, "the same id");
 
 static int take_genesis(const struct record_header *h, const uint8_t before[SHA256_BYTES],
                         uint8_t ret[COPY_LOG_ID_BYTES])

@@ -29,7 +29,7 @@ struct base_header {
     uint8_t log_id[16];
     uint8_t zero[4000];
 };
-_Static_assert(sizeof(struct base_header) == LOG_ALIGN, "stored");
+static_assert(sizeof(struct base_header) == LOG_ALIGN, "stored");
 
 static size_t copy_bytes(size_t state_bytes)
 {
@@ -145,7 +145,7 @@ int base_read_key(struct disk *d, struct cipher_key *ret, uint64_t *ret_index)
 
 int base_read_index(struct disk *d, uint64_t *ret)
 {
-    _Alignas(LOG_ALIGN) struct base_header h;
+    alignas(LOG_ALIGN) struct base_header h;
     const int file = d->ops->open(d, BASE_NAME, false);
     int64_t n;
 

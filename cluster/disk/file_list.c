@@ -309,7 +309,7 @@ static bool await_changes(int dir)
 /* Empties the queue of events. Afterwards, the list is current or dropped. */
 static void apply_events(int dir)
 {
-    _Alignas(struct inotify_event) char buf[4096];
+    alignas(struct inotify_event) char buf[4096];
     const uint64_t version_max = shared.version + CHANGES_MAX;
     const struct inotify_event *event;
     ssize_t n;

@@ -17,8 +17,8 @@
 
 #define READ_BYTES_MAX (1u << 20)
 
-_Static_assert(STUB_LOCATOR_BYTES + sizeof(struct pack_file_trailer) <= LOG_ALIGN,
-               "in the last block");
+static_assert(STUB_LOCATOR_BYTES + sizeof(struct pack_file_trailer) <= LOG_ALIGN,
+              "in the last block");
 
 static uint64_t aligned(uint64_t bytes) { return (bytes + LOG_ALIGN - 1) / LOG_ALIGN * LOG_ALIGN; }
 

@@ -42,7 +42,7 @@ struct pack_file_trailer {
     uint32_t crc; /* of the locator and the fields above */
     uint64_t magic;
 };
-_Static_assert(sizeof(struct pack_file_trailer) == 40, "stored");
+static_assert(sizeof(struct pack_file_trailer) == 40, "stored");
 
 struct pack_name {
     uint64_t first, last, id;

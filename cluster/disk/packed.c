@@ -17,8 +17,8 @@
 #define GAP_BYTES_MAX (32u << 10) /* between two ranges that are downloaded as one */
 
 static struct tiers_access given;
-static _Thread_local char sentence[PACK_ERROR_BYTES];
-static _Thread_local bool is_of_pack, is_of_hole;
+static thread_local char sentence[PACK_ERROR_BYTES];
+static thread_local bool is_of_pack, is_of_hole;
 static _Atomic uint64_t lost;
 static const struct tiers_hole *_Atomic holes; /* they stay until the process ends */
 

@@ -16,7 +16,6 @@
 #ifndef SLUICE_CLUSTER_DISK_QUEUE_H
 #define SLUICE_CLUSTER_DISK_QUEUE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

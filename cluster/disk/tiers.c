@@ -14,7 +14,7 @@
 
 #define FIRST_HANDLE (1 << 30) /* above all descriptors */
 
-_Static_assert(TIERS_ERROR_BYTES == PACK_ERROR_BYTES, "the same sentences");
+static_assert(TIERS_ERROR_BYTES == PACK_ERROR_BYTES, "the same sentences");
 
 /* Subscribers at different positions take turns, so each one needs its frame to stay. */
 static struct pack_cache readers = { .lock = PTHREAD_MUTEX_INITIALIZER,

@@ -446,9 +446,9 @@ static void make_audit(struct cluster *c)
     f->audit_bytes =
         (uint32_t)cluster_encode(f->audit, sizeof f->audit, sluice_v1_Audit_fields, &a);
 }
-_Static_assert(sluice_v1_Audit_size <= PEER_RECOVER_AUDIT_MAX &&
-                   sizeof((sluice_v1_Audit *)0)->command >= 64 + 8 * FAILOVER_DEAD_MAX,
-               "it fits");
+static_assert(sluice_v1_Audit_size <= PEER_RECOVER_AUDIT_MAX &&
+                  sizeof((sluice_v1_Audit *)0)->command >= 64 + 8 * FAILOVER_DEAD_MAX,
+              "it fits");
 
 /* Are the region's voters by this configuration the same ones that this attempt has counted on? */
 static bool knows_voters(struct failover *f, const struct member *m, unsigned n)

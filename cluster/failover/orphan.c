@@ -184,7 +184,7 @@ int orphan_create(struct cluster *c, uint64_t first, uint64_t last, uint64_t int
 static int finish(struct cluster *c)
 {
     struct orphan *o = &c->recovery->orphan;
-    _Alignas(8) uint8_t page[LOG_ALIGN] = { 0 };
+    alignas(8) uint8_t page[LOG_ALIGN] = { 0 };
     char name[ORPHAN_NAME_BYTES], from[PATH_MAX], to[PATH_MAX];
     int e;
 

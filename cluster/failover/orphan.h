@@ -55,7 +55,7 @@ struct orphan_head {
     uint8_t before[SHA256_BYTES];         /* the chain's digest at first - 1 */
     uint8_t after[SHA256_BYTES];          /* and at last */
 };
-_Static_assert(sizeof(struct orphan_head) % 8 == 0 && sizeof(struct orphan_head) <= 4096, "stored");
+static_assert(sizeof(struct orphan_head) % 8 == 0 && sizeof(struct orphan_head) <= 4096, "stored");
 
 /* Names entries that only an operator can repeat. Two notes follow the head in its page: one for
  * withdrawals and their undoing, and one for changes of schemas. Files without such entries, and
@@ -65,8 +65,8 @@ struct orphan_note {
     uint32_t n;
     char text[248]; /* as Orphan.withdrawals_text and Orphan.schemas_text of node.proto */
 };
-_Static_assert(sizeof(struct orphan_note) == 256 && sizeof(struct orphan_head) + 2 * 256 <= 4096,
-               "stored");
+static_assert(sizeof(struct orphan_note) == 256 && sizeof(struct orphan_head) + 2 * 256 <= 4096,
+              "stored");
 
 struct orphan_file {
     char name[ORPHAN_NAME_BYTES];

@@ -50,7 +50,7 @@
 #define SAFE_NS     (5 * NS_PER_MS)   /* to look whether that has it */
 #define AHEAD_MAX   8u                /* blocks that one of the regions may lack */
 #define AHEAD_NS    (10 * NS_PER_S)   /* a region that takes longer for a block is not waited for */
-_Static_assert(AHEAD_NS < PATIENCE_NS && BLOCKS <= AHEAD_MAX, "a slow region ends no reconcile");
+static_assert(AHEAD_NS < PATIENCE_NS && BLOCKS <= AHEAD_MAX, "a slow region ends no reconcile");
 
 struct offer {
     struct block block;
@@ -70,7 +70,7 @@ struct offer {
     uint8_t *payload;          /* as it was joined: the block's may have been closed up */
     uint32_t payload_bytes;
 };
-_Static_assert(offsetof(struct offer, block) == 0, "an offer is found by its block");
+static_assert(offsetof(struct offer, block) == 0, "an offer is found by its block");
 
 struct reconcile {
     struct orphan_file file[ORPHANS_MAX];

@@ -24,7 +24,7 @@ static bool is_output(const uint8_t *event, uint32_t event_bytes)
     uint32_t number, bytes;
     const uint8_t *data;
 
-    _Static_assert(sizeof CLUSTER_FLOW_SCHEMA - 1 == 0x12, "the schema's length");
+    static_assert(sizeof CLUSTER_FLOW_SCHEMA - 1 == 0x12, "the schema's length");
     while (wire_next_bytes(&w, &number, &data, &bytes)) {
         if (number == sluice_v1_Event_custom_tag)
             return bytes == sizeof custom - 1 && memcmp(data, custom, bytes) == 0;
@@ -45,7 +45,7 @@ static bool has_only_own_outputs(const struct block_view *v)
 
 uint32_t reconcile_name_bit(const sluice_v1_ReconcileRequest *request, const char *name)
 {
-    _Static_assert(sizeof request->names / sizeof *request->names <= 32, "a bit for each name");
+    static_assert(sizeof request->names / sizeof *request->names <= 32, "a bit for each name");
     for (pb_size_t i = 0; i < request->names_count; i++) {
         if (strcmp(request->names[i], name) == 0)
             return 1u << i;

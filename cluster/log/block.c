@@ -9,10 +9,10 @@
 
 #include "cluster/log/record.h"
 
-_Static_assert(LOG_HEADER_BYTES % 8 == 0 && BLOCK_PAYLOAD_MAX % 8 == 0, "descriptors are aligned");
-_Static_assert(sizeof(struct block_desc) % 8 == 0, "descriptors are aligned");
-_Static_assert(sizeof(struct block_range) % 8 == 0, "descriptors are aligned");
-_Static_assert(BLOCK_BYTES_MAX == LOG_RECORD_BYTES_MAX, "a block is a record");
+static_assert(LOG_HEADER_BYTES % 8 == 0 && BLOCK_PAYLOAD_MAX % 8 == 0, "descriptors are aligned");
+static_assert(sizeof(struct block_desc) % 8 == 0, "descriptors are aligned");
+static_assert(sizeof(struct block_range) % 8 == 0, "descriptors are aligned");
+static_assert(BLOCK_BYTES_MAX == LOG_RECORD_BYTES_MAX, "a block is a record");
 
 void block_init_in(struct block *b, uint32_t worker, uint8_t *buf)
 {

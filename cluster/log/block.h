@@ -21,7 +21,6 @@
 
 #include <assert.h>
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/hash.h"
@@ -51,7 +50,7 @@ struct block_header {
     uint8_t zero[37];
     uint16_t ranges;
 };
-_Static_assert(sizeof(struct block_header) == 64, "stored");
+static_assert(sizeof(struct block_header) == 64, "stored");
 
 enum {
     RANGE_FEED = 1,    /* the batches came by multicast */
@@ -69,7 +68,7 @@ struct block_range {
     uint8_t flags;
     char producer[67]; /* with a NUL */
 };
-_Static_assert(sizeof(struct block_range) == 112, "stored");
+static_assert(sizeof(struct block_range) == 112, "stored");
 
 /* desc.session_flags: the low four bits are the session. DESC_RETRY: see store/dedupe/dedupe.h. */
 enum { DESC_ID_ASSIGNED = 0x10, DESC_RETRY = 0x20 };
@@ -92,7 +91,7 @@ struct block_desc {
     uint8_t session_flags;
     uint32_t symbol_hash;
 };
-_Static_assert(sizeof(struct block_desc) == 40, "stored");
+static_assert(sizeof(struct block_desc) == 40, "stored");
 
 /* The result for an event; indexes struct block's verdict[]. */
 enum verdict {

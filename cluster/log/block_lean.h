@@ -13,7 +13,6 @@
 #ifndef SLUICE_CLUSTER_BLOCK_LEAN_H
 #define SLUICE_CLUSTER_BLOCK_LEAN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

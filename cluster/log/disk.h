@@ -13,7 +13,6 @@
 #ifndef SLUICE_CLUSTER_DISK_H
 #define SLUICE_CLUSTER_DISK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
 #ifndef SLUICE_CLUSTER_LOG_EPOCH_H
 #define SLUICE_CLUSTER_LOG_EPOCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define EPOCH_RESTORE_GAP  (1ull << 20)

@@ -25,7 +25,7 @@ struct gaps_head {
     uint64_t epoch; /* in another one the entry changes nothing, because that has another log */
     char actor[64]; /* GAPS_ACCEPT */
 };
-_Static_assert(sizeof(struct gaps_head) == 80, "stored");
+static_assert(sizeof(struct gaps_head) == 80, "stored");
 
 static inline bool gaps_has_head(const struct log_record *r, const struct gaps_head *head)
 {

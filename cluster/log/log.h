@@ -24,7 +24,6 @@
 #ifndef SLUICE_CLUSTER_LOG_H
 #define SLUICE_CLUSTER_LOG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

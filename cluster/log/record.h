@@ -33,7 +33,7 @@ struct record_agreed {
     uint32_t payload_bytes;
     uint8_t payload_sha256[SHA256_BYTES];
 };
-_Static_assert(sizeof(struct record_agreed) == 96, "stored");
+static_assert(sizeof(struct record_agreed) == 96, "stored");
 
 struct record_header {
     uint32_t magic;
@@ -44,8 +44,8 @@ struct record_header {
     uint8_t zero[40];
     struct record_agreed agreed;
 };
-_Static_assert(sizeof(struct record_header) == LOG_HEADER_BYTES, "stored");
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "stored little-endian");
+static_assert(sizeof(struct record_header) == LOG_HEADER_BYTES, "stored");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "stored little-endian");
 
 /* The bytes on disk of a record with this payload. */
 static inline uint32_t record_bytes(uint32_t payload_bytes)

@@ -41,7 +41,7 @@ struct segment_header {
     uint8_t before[SHA256_BYTES]; /* digest of record first - 1 */
     uint8_t zero[4016];
 };
-_Static_assert(sizeof(struct segment_header) == LOG_ALIGN, "stored");
+static_assert(sizeof(struct segment_header) == LOG_ALIGN, "stored");
 
 /* Where a segment is: see tiers.h. */
 enum segment_tier {

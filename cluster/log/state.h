@@ -8,7 +8,6 @@
 #ifndef SLUICE_CLUSTER_STATE_H
 #define SLUICE_CLUSTER_STATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 
@@ -32,7 +31,7 @@ struct node_state {
     uint64_t attempt;   /* the failover it was promised to; 0: none, the node rejoins */
     uint8_t log_id[16]; /* zeros: the cluster's id */
 };
-_Static_assert(sizeof(struct node_state) == 88, "stored");
+static_assert(sizeof(struct node_state) == 88, "stored");
 #define STATE_BYTES_PLAIN  72u /* the size without log_id, if that has only zeros */
 #define STATE_BYTES_BEFORE 56u /* in builds without promises: the fields up to there */
 

@@ -22,8 +22,8 @@ struct slot {
     uint64_t sequence;
     uint8_t payload[SLOT_BYTES - 24];
 };
-_Static_assert(sizeof(struct slot) == SLOT_BYTES, "stored");
-_Static_assert(TWOSLOT_PAYLOAD_MAX <= SLOT_BYTES - 24, "fits");
+static_assert(sizeof(struct slot) == SLOT_BYTES, "stored");
+static_assert(TWOSLOT_PAYLOAD_MAX <= SLOT_BYTES - 24, "fits");
 
 static uint32_t slot_crc(struct slot *s)
 {

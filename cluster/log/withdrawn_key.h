@@ -5,7 +5,6 @@
 #ifndef SLUICE_CLUSTER_LOG_WITHDRAWN_KEY_H
 #define SLUICE_CLUSTER_LOG_WITHDRAWN_KEY_H
 
-#include <stdbool.h>
 #include <string.h>
 
 #define WITHDRAWN_KEY "withdrawn."

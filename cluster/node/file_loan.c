@@ -23,8 +23,8 @@
 #define QUEUE_NS  (400 * NS_PER_MS) /* beyond a round trip: other answers wait behind the pieces */
 #define LENDS_NS  (60 * NS_PER_S)   /* after a request for a pack; a slow borrower needs so long */
 
-_Static_assert(FILE_LOAN_PIECE_BYTES <= PEER_POST_MAX / 2, "a piece fits into a REPLY");
-_Static_assert(FILE_LOAN_WINDOW_MAX <= MIN(PEER_CALLS_MAX, PEER_WORKS_MAX) / 2, "room for others");
+static_assert(FILE_LOAN_PIECE_BYTES <= PEER_POST_MAX / 2, "a piece fits into a REPLY");
+static_assert(FILE_LOAN_WINDOW_MAX <= MIN(PEER_CALLS_MAX, PEER_WORKS_MAX) / 2, "room for others");
 
 /* --- the lender ------------------------------------------------------------------------------- */
 
@@ -36,9 +36,9 @@ struct lending {
     struct file_stamp stamp;
     uint8_t piece[];
 };
-_Static_assert(offsetof(struct lending, piece) ==
-                   offsetof(struct lending, stamp) + sizeof(struct file_stamp),
-               "the two are sent as one");
+static_assert(offsetof(struct lending, piece) ==
+                  offsetof(struct lending, stamp) + sizeof(struct file_stamp),
+              "the two are sent as one");
 
 /* The job `index` will make the index of a segment that still has a file of its own. */
 static int explain_absence(int dir, const sluice_v1_FileRequest *q)

@@ -26,7 +26,7 @@ struct file_stamp {
     uint64_t inode, modified_ns; /* of an index */
     uint64_t first, last, id;    /* a pack's name */
 };
-_Static_assert(sizeof(struct file_stamp) == 48, "sent");
+static_assert(sizeof(struct file_stamp) == 48, "sent");
 
 /* A piece that has been asked for. */
 struct file_piece {

@@ -511,7 +511,7 @@ static void do_barrier(const struct node_caller *to, const sluice_v1_BarrierRequ
     struct trade_lease lease = { 0 };
     struct node_caller *kept;
 
-    _Static_assert(sizeof lease == sizeof request->lease.bytes, "node.options");
+    static_assert(sizeof lease == sizeof request->lease.bytes, "node.options");
     memcpy(&lease, request->lease.bytes, request->lease.size);
     if (has_lease && lease.holder != 0 &&
         (reply.fence = trade_lease_decide(c->config.leases, &lease, now_ns)) == 0) {

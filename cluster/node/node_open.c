@@ -506,7 +506,7 @@ struct node {
     struct table_lease lease;
     struct followed followed;
 };
-_Static_assert(offsetof(struct node, cluster) == 0, "one is the other");
+static_assert(offsetof(struct node, cluster) == 0, "one is the other");
 
 struct cluster *node_new(const struct cluster_config *config, const struct cluster_app *app,
                          const struct node_environment *environment)

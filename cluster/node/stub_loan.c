@@ -31,7 +31,7 @@ static int read_piece(struct cluster *c, const sluice_v1_StubRequest *q, sluice_
     struct pack_file f;
     int e = q->id != 0 ? 1 : stub_list(c->disk, find_stub, &name);
 
-    _Static_assert(sizeof ret->data.bytes >= STUB_LOCATOR_BYTES, "a piece holds a locator");
+    static_assert(sizeof ret->data.bytes >= STUB_LOCATOR_BYTES, "a piece holds a locator");
     e = e == 1 ? pack_file_open(&f, c->disk, &name) : e ?: -ENOENT;
     if (e < 0)
         return e;

@@ -225,7 +225,7 @@ static void fill_grant(struct decision *d, uint16_t node, sluice_v1_TableGrant *
     EACH_CANDIDATE(x, d->l) { ret->rebuild_requests += x->rebuild_requests; }
     if (node != self || l->holder == self || l->holder != ret->writer)
         return;
-    _Static_assert(sizeof ret->status == sizeof l->report.status, "node.options");
+    static_assert(sizeof ret->status == sizeof l->report.status, "node.options");
     memcpy(&ret->status, &l->report.status, sizeof ret->status);
 }
 

@@ -10,7 +10,7 @@
 #include "cluster/raft/consensus.h"
 
 #define RENEW_MS (LOG_TIME_ASK_NS / NS_PER_MS) /* as often as a follower asks its leader */
-_Static_assert(CLUSTER_TYPE_LEASE_NS >= 4 * LOG_TIME_ASK_NS, "a late answer leaves no gap");
+static_assert(CLUSTER_TYPE_LEASE_NS >= 4 * LOG_TIME_ASK_NS, "a late answer leaves no gap");
 
 static _Atomic uint64_t *until_ns(const struct cluster *c)
 {

@@ -16,7 +16,7 @@ struct finished {
     uint8_t directory_id[16];
     uint8_t version;
 };
-_Static_assert(sizeof(struct finished) == 17 && PEER_VERSION_MAX <= UINT8_MAX, "as it is stored");
+static_assert(sizeof(struct finished) == 17 && PEER_VERSION_MAX <= UINT8_MAX, "as it is stored");
 
 /* The log has the version, too, so errors are ignored. */
 static void save(struct cluster *c)

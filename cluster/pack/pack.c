@@ -20,7 +20,7 @@ struct unpacker {
     struct buffer stored;
     struct pack_loaded loaded;
     struct pack_record record[PACK_FRAME_RECORDS_MAX];
-    _Alignas(8) uint8_t payloads[PACK_FRAME_PAYLOAD_MAX];
+    alignas(8) uint8_t payloads[PACK_FRAME_PAYLOAD_MAX];
     uint8_t plain[PACK_FRAME_PLAIN_MAX];
 };
 

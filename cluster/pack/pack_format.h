@@ -64,9 +64,9 @@ struct pack_directory {
     uint32_t segments, frames, sections, zero;
 };
 
-_Static_assert(sizeof(struct pack_trailer) == 136 && sizeof(struct pack_directory) == 32, "stored");
-_Static_assert(sizeof(struct pack_segment) == 168 && sizeof(struct pack_frame) == 160, "stored");
-_Static_assert(sizeof(struct pack_section) == 48, "stored");
+static_assert(sizeof(struct pack_trailer) == 136 && sizeof(struct pack_directory) == 32, "stored");
+static_assert(sizeof(struct pack_segment) == 168 && sizeof(struct pack_frame) == 160, "stored");
+static_assert(sizeof(struct pack_section) == 48, "stored");
 
 struct pack_private {
     struct cipher cipher;

@@ -36,7 +36,7 @@ struct draft {
     int failed;
     struct pack_columns columns;
     struct log_record record[PACK_FRAME_RECORDS_MAX];
-    _Alignas(8) uint8_t payloads[PACK_FRAME_PAYLOAD_MAX];
+    alignas(8) uint8_t payloads[PACK_FRAME_PAYLOAD_MAX];
     uint32_t column_bytes[2]; /* they begin a frame, so the shapes follow them at once */
     uint8_t column[PACK_COLUMNS][PACK_FRAME_PLAIN_MAX];
 };
@@ -225,9 +225,9 @@ static void make_frame(const struct pack_writer *w, struct draft *d)
 {
     struct pack_columns *c = &d->columns;
 
-    _Static_assert(offsetof(struct draft, column) ==
-                       offsetof(struct draft, column_bytes) + sizeof d->column_bytes,
-                   "compressed together");
+    static_assert(offsetof(struct draft, column) ==
+                      offsetof(struct draft, column_bytes) + sizeof d->column_bytes,
+                  "compressed together");
     for (size_t i = 0, at = 0; i < d->records; at += roundup(d->record[i].payload_bytes, 8), i++)
         pack_columns_put(c, w->directory.hash_key, &d->record[i], d->payloads + at);
     for (unsigned i = 0; i < PACK_CONTENT; i++)

@@ -421,7 +421,7 @@ static bool is_behind(const struct peer_out *o, uint64_t epoch)
 
 int peers_send(void *arg, const struct raft_message *m)
 {
-    _Alignas(8) uint8_t frame[PEER_HEADER_BYTES + PEER_SNAPSHOT_HEAD_MAX];
+    alignas(8) uint8_t frame[PEER_HEADER_BYTES + PEER_SNAPSHOT_HEAD_MAX];
     struct peers *p = arg;
     struct peer_out *o = peers_out(p, (uint16_t)m->server_id);
     uint64_t epoch = p->c->state.term >> CLUSTER_EPOCH_SHIFT;

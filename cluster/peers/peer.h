@@ -25,7 +25,6 @@
 #ifndef SLUICE_CLUSTER_PEER_H
 #define SLUICE_CLUSTER_PEER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

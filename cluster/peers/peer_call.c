@@ -26,7 +26,7 @@ struct wire_reply {
     int32_t status;
     uint32_t bytes;
 };
-_Static_assert(sizeof(struct wire_call) == 16 && sizeof(struct wire_reply) == 16, "sent");
+static_assert(sizeof(struct wire_call) == 16 && sizeof(struct wire_reply) == 16, "sent");
 
 /* A frame of malloc(). */
 static uint8_t *call_frame(struct peers *p, enum peer_type type, const void *head, const void *body,

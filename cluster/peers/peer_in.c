@@ -114,7 +114,7 @@ static bool in_say(struct peer_in *in, const void *frame, int n)
 
 static void in_refuse(struct peer_in *in, const struct refusal *r)
 {
-    _Alignas(8) uint8_t frame[HANDSHAKE_FRAME_MAX];
+    alignas(8) uint8_t frame[HANDSHAKE_FRAME_MAX];
     uint64_t epoch = in->p->c->state.term >> CLUSTER_EPOCH_SHIFT;
 
     (void)in_say(in, frame, handshake_put_refusal(frame, sizeof frame, epoch, r));
@@ -237,7 +237,7 @@ static bool needs_stopped_upgrade(const struct cluster *c, const struct hello *h
 /* Returns false when in is gone. */
 static bool in_hello(struct peer_in *in, const struct peer_frame *f)
 {
-    _Alignas(8) uint8_t frame[HANDSHAKE_FRAME_MAX];
+    alignas(8) uint8_t frame[HANDSHAKE_FRAME_MAX];
     struct cluster *c = in->p->c;
     struct handshake_self self;
     struct handshake_known stranger;

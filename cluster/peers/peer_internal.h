@@ -76,7 +76,7 @@ struct peer_item {
     struct raft_append_entries a; /* entries; n_entries > 0 */
     uint8_t *bytes;               /* a frame: NULL, it is in small */
     uint32_t n;                   /* 0: entries */
-    _Alignas(8) uint8_t small[PEER_SMALL_BYTES];
+    alignas(8) uint8_t small[PEER_SMALL_BYTES];
 };
 
 enum out_state { OUT_IDLE, OUT_RESOLVING, OUT_CONNECTING, OUT_TLS, OUT_HELLO, OUT_UP };

@@ -173,7 +173,7 @@ static void tell_clients(struct tls_context *tls, sluice_v1_AccessStatus *ret)
 
     ret->clients_count = (pb_size_t)tls_context_client_ends(tls, end, sizeof end / sizeof *end);
     for (pb_size_t i = 0; i < ret->clients_count; i++) {
-        _Static_assert(sizeof ret->clients->name == sizeof end->name, "node.options");
+        static_assert(sizeof ret->clients->name == sizeof end->name, "node.options");
         memcpy(ret->clients[i].name, end[i].name, sizeof end[i].name);
         ret->clients[i].until_s = end[i].until_s;
         ret->clients[i].is_urgent = end[i].is_urgent;
@@ -191,9 +191,9 @@ void peers_tell_tls(struct tls_context *tls, sluice_v1_NodeStatus *ret)
     ret->cas = (sluice_v1_Authorities){ .other_until_s = who.other_end.until_s,
                                         .trusted_count = (pb_size_t)who.cas,
                                         .chain_count = (pb_size_t)who.chain_cas };
-    _Static_assert(sizeof ret->cas.trusted == sizeof who.trusted &&
-                       sizeof ret->cas.chain == sizeof who.chain,
-                   "node.options has the same limits");
+    static_assert(sizeof ret->cas.trusted == sizeof who.trusted &&
+                      sizeof ret->cas.chain == sizeof who.chain,
+                  "node.options has the same limits");
     memcpy(ret->cas.trusted, who.trusted, sizeof who.trusted);
     memcpy(ret->cas.chain, who.chain, sizeof who.chain);
     snprintf(ret->cas.ending, sizeof ret->cas.ending, "%s", who.end.ca);

@@ -121,7 +121,7 @@ void out_failed(struct peer_out *o, const char *format, ...)
 
 static void out_hello(struct peer_out *o)
 {
-    _Alignas(8) uint8_t frame[HANDSHAKE_FRAME_MAX];
+    alignas(8) uint8_t frame[HANDSHAKE_FRAME_MAX];
     const struct cluster *c = o->p->c;
     const struct handshake_self self = peers_self(o->p, o->call != 0);
     struct hello h = {
@@ -588,11 +588,11 @@ static int out_gather(struct peer_out *o, struct peer_entry entry[PEER_ENTRIES_M
     }
     return (int)n;
 }
-_Static_assert(PEER_ENTRIES_MAX <= COMPRESS_KEPT, "the entries of one frame are kept");
+static_assert(PEER_ENTRIES_MAX <= COMPRESS_KEPT, "the entries of one frame are kept");
 
 static ssize_t out_write_entries(struct peer_out *o)
 {
-    _Alignas(8) uint8_t head[PEER_APPEND_BUF(PEER_ENTRIES_MAX)];
+    alignas(8) uint8_t head[PEER_APPEND_BUF(PEER_ENTRIES_MAX)];
     struct peer_entry entry[PEER_ENTRIES_MAX];
     struct iovec iov[PEER_ENTRIES_MAX + 1];
     struct peer_item *item = out_first(o);
@@ -677,7 +677,7 @@ static int out_flush(struct peer_out *o, uint64_t now_ns)
 static void out_ping(struct peer_out *o, uint64_t now_ns)
 {
     const uint64_t epoch = o->p->c->state.term >> CLUSTER_EPOCH_SHIFT;
-    _Alignas(8) uint8_t frame[PEER_HEADER_BYTES];
+    alignas(8) uint8_t frame[PEER_HEADER_BYTES];
     ssize_t n;
 
     if (o->state != OUT_UP || o->call != 0 || now_ns < o->ping_ns)

@@ -162,7 +162,7 @@ int cluster_settle(struct cluster *c) { return cluster_call(c, settle_run, c); }
 void cluster_note_claims(struct cluster *c, enum cluster_claim kind,
                          const uint64_t claim[CLUSTER_CLAIMS])
 {
-    _Static_assert(sizeof c->claims->claim == CLUSTER_CLAIMS * sizeof *claim, "node.options");
+    static_assert(sizeof c->claims->claim == CLUSTER_CLAIMS * sizeof *claim, "node.options");
 
     assert(kind < CLUSTER_CLAIM_KINDS);
     pthread_mutex_lock(&c->lock);

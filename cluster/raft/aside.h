@@ -5,7 +5,6 @@
 #ifndef SLUICE_CLUSTER_ASIDE_H
 #define SLUICE_CLUSTER_ASIDE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct block;

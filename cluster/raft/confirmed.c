@@ -36,7 +36,7 @@
 struct confirmed_post {
     uint64_t term, index;
 };
-_Static_assert(sizeof(struct confirmed_post) == 16, "sent");
+static_assert(sizeof(struct confirmed_post) == 16, "sent");
 
 /* --- the leader's side --------------------------------------------------------------------------
  */

@@ -10,7 +10,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <raft.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,7 +19,7 @@
 #define TERM     3u
 #define SNAPSHOT 5u /* the follower's log begins behind it */
 
-_Static_assert(TERM > 0 && SNAPSHOT > 0, "the engine takes 0 for none");
+static_assert(TERM > 0 && SNAPSHOT > 0, "the engine takes 0 for none");
 
 #if RAFT_VERSION_NUMBER != 2201
 #error "libraft 0.22.1 is needed: the memory rules of other versions are not known here"

@@ -32,7 +32,7 @@ struct entry_cache {
     size_t bytes;
     uint64_t end;                       /* the position behind the newest payload */
     struct cached entry[CACHE_ENTRIES]; /* by index % CACHE_ENTRIES */
-    _Alignas(8) uint8_t ring[];
+    alignas(8) uint8_t ring[];
 };
 
 /* Only propose_withdraw() cuts durable entries, and it opens a new reader then. So this one may

@@ -40,7 +40,7 @@
 #define RETRY_NS          (5 * NS_PER_S)
 
 #define NARROW_STATE_BYTES (4u * 1024u * 1024u) /* the limit before GAPS_WIDEN */
-_Static_assert(CHECKPOINT_BYTES_MAX <= BASE_STATE_BYTES_MAX, "a base has room for a checkpoint");
+static_assert(CHECKPOINT_BYTES_MAX <= BASE_STATE_BYTES_MAX, "a base has room for a checkpoint");
 
 /* --- the base --------------------------------------------------------------------------------- */
 

@@ -51,8 +51,8 @@
 #define LIMIT_NS      (CLUSTER_FORWARD_MS * NS_PER_MS)
 #define LOOK_UP_NS    (60 * NS_PER_S) /* the same for a late block that the leader has */
 #define BACKLOG_BYTES (32u << 10)     /* fewer cross any usable link within UNANSWERED_NS */
-_Static_assert(AGAIN_MS_MAX *NS_PER_MS < UNANSWERED_NS, "a no is heard before silence is");
-_Static_assert(GROUP_PER_ROUND_TRIP < CLUSTER_FORWARD_WINDOW, "a group finds room in the window");
+static_assert(AGAIN_MS_MAX * NS_PER_MS < UNANSWERED_NS, "a no is heard before silence is");
+static_assert(GROUP_PER_ROUND_TRIP < CLUSTER_FORWARD_WINDOW, "a group finds room in the window");
 
 void forward_init(struct cluster *c)
 {

@@ -34,8 +34,8 @@ struct room {
     uint64_t process, id;
     uint64_t give_up_ns; /* ROOM_ANSWERED: the other has given up by then */
 };
-_Static_assert(offsetof(struct room, block) == 0, "a room is found by its block");
-_Static_assert(ROOMS *PEER_FORWARD_MAX < 4u << 20, "what a node has on the way");
+static_assert(offsetof(struct room, block) == 0, "a room is found by its block");
+static_assert(ROOMS * PEER_FORWARD_MAX < 4u << 20, "what a node has on the way");
 
 struct forward_peer {
     uint16_t node; /* 0: none */

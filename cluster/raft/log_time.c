@@ -16,8 +16,8 @@
 #define CATCH_UP_NS     (86400 * NS_PER_S)
 #define NEAR_NS         ((int64_t)LOG_TIME_NEAR_NS)
 
-_Static_assert(LASTED_NS > FRESH_NS, "the word of a clock that was set right since moves nothing");
-_Static_assert(FRESH_NS > 2 * LOG_TIME_ASK_NS, "one answer may be lost");
+static_assert(LASTED_NS > FRESH_NS, "the word of a clock that was set right since moves nothing");
+static_assert(FRESH_NS > 2 * LOG_TIME_ASK_NS, "one answer may be lost");
 
 static uint64_t up_ns(const struct cluster *c) { return node_now_ns(c) + c->time.slept_ns; }
 

@@ -147,7 +147,7 @@ static void entry_free(void *arg, struct log_write *w)
     (void)arg;
     proposal_free((struct proposal *)w);
 }
-_Static_assert(offsetof(struct proposal, write) == 0, "one is the other");
+static_assert(offsetof(struct proposal, write) == 0, "one is the other");
 
 const struct peer_decoder_memory proposal_memory = { entry_alloc, entry_free, NULL };
 

@@ -52,7 +52,7 @@ struct region_post {
     uint32_t reaches;
     uint32_t silent_ms;
 };
-_Static_assert(sizeof(struct region_post) == 16, "sent");
+static_assert(sizeof(struct region_post) == 16, "sent");
 
 /* Reads the region of each member from the engine's configuration, committed or not. */
 static int region_members(struct cluster *c)

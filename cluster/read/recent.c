@@ -39,8 +39,8 @@ struct recent {
     uint8_t *ring;
 
     /* The writer changes these. */
-    _Alignas(LINE_BYTES) _Atomic uint64_t oldest; /* lower positions have expired */
-    _Atomic uint64_t pruned;                      /* no index up to this one is served */
+    alignas(LINE_BYTES) _Atomic uint64_t oldest; /* lower positions have expired */
+    _Atomic uint64_t pruned;                     /* no index up to this one is served */
     _Atomic uint64_t copied_bytes;
     uint64_t end;          /* the position after the newest record */
     uint64_t writable_end; /* no reader uses the ring from `end` up to this position */
@@ -48,7 +48,7 @@ struct recent {
     uint64_t credit_bytes; /* that may be copied without further reads */
 
     /* Readers change these. */
-    _Alignas(LINE_BYTES) _Atomic uint64_t wanted_bytes; /* of unexpired records, since an offer */
+    alignas(LINE_BYTES) _Atomic uint64_t wanted_bytes; /* of unexpired records, since an offer */
     _Atomic uint64_t hits, misses;
 };
 

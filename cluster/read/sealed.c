@@ -22,11 +22,11 @@
 #define PLAIN_PIECE_MIN  (64u << 10)
 #define LOADED_BYTES_MAX (SEALED_BUFFER_BYTES - LOG_RECORD_BYTES_MAX) /* of a walk's buffer */
 
-_Static_assert(SEALED_NAME_BYTES == SEGMENT_NAME_BYTES, "both are a segment's name");
-_Static_assert(LOADED_BYTES_MAX >= 2 * LOG_RECORD_BYTES_MAX, "a record fits behind another");
-_Static_assert((int)SEALED_PACKED == SEGMENT_PACKED && (int)SEALED_COLD == SEGMENT_COLD &&
-                   (int)SEALED_AWAY == SEGMENT_AWAY,
-               "the same tiers");
+static_assert(SEALED_NAME_BYTES == SEGMENT_NAME_BYTES, "both are a segment's name");
+static_assert(LOADED_BYTES_MAX >= 2 * LOG_RECORD_BYTES_MAX, "a record fits behind another");
+static_assert((int)SEALED_PACKED == SEGMENT_PACKED && (int)SEALED_COLD == SEGMENT_COLD &&
+                  (int)SEALED_AWAY == SEGMENT_AWAY,
+              "the same tiers");
 
 /* A sector that cannot be read is damage, too. */
 static int read_exactly(struct disk *d, int file, void *buf, size_t bytes, uint64_t offset)

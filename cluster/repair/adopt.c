@@ -38,8 +38,8 @@ struct base_post {
     uint64_t index;
     uint32_t total, offset;
 };
-_Static_assert(sizeof(struct base_post) == 16, "sent");
-_Static_assert(PIECE_BYTES + sizeof(struct base_post) <= PEER_POST_MAX, "fits");
+static_assert(sizeof(struct base_post) == 16, "sent");
+static_assert(PIECE_BYTES + sizeof(struct base_post) <= PEER_POST_MAX, "fits");
 
 /* --- the node that is asked ------------------------------------------------------------------- */
 

@@ -47,7 +47,7 @@ struct fetched {
     struct fetched *next;
     struct peer_fetched body;
     size_t bytes;
-    _Alignas(8) uint8_t copy[];
+    alignas(8) uint8_t copy[];
 };
 
 /* --- the node that is behind --------------------------------------------------------------------

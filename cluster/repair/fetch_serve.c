@@ -17,7 +17,7 @@
 
 #define FETCH_POST       (256 << 10) /* a turn sends up to the entry that reaches it */
 #define FETCH_CREDIT_MAX ((int64_t)PEER_FETCH_BYTES_MAX)
-_Static_assert(FETCH_POST + PEER_ENTRY_BYTES + PEER_PAYLOAD_MAX <= PEER_POST_MAX, "fits");
+static_assert(FETCH_POST + PEER_ENTRY_BYTES + PEER_PAYLOAD_MAX <= PEER_POST_MAX, "fits");
 
 /* Is the node in the other region? The line between the regions is what limits them, so entries are
  * compressed for it. */

@@ -27,7 +27,7 @@ enum piece_state { PIECE_FREE, PIECE_WANTED, PIECE_READING, PIECE_READY };
 struct piece_memory {
     struct log_record record[PIECE_ENTRIES];
     uint32_t offset[PIECE_ENTRIES]; /* in bytes[], of a header that its payload follows */
-    _Alignas(8) uint8_t bytes[PIECE_BYTES + LOG_RECORD_BYTES_MAX];
+    alignas(8) uint8_t bytes[PIECE_BYTES + LOG_RECORD_BYTES_MAX];
 };
 
 struct piece {

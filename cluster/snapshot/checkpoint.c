@@ -20,25 +20,25 @@
 struct checkpoint_header {
     uint32_t magic, version, bytes, crc;
 };
-_Static_assert(sizeof(struct checkpoint_header) == 16, "stored");
+static_assert(sizeof(struct checkpoint_header) == 16, "stored");
 /* Encoded, a field takes at most twice its place in the struct: a number of 8 bytes, with its tag,
  * up to 11; and a setting has a tag and a length of two bytes before it. */
-_Static_assert(sizeof(struct checkpoint_header) + 2 * sizeof(sluice_v1_Checkpoint) +
-                       WITHDRAWN_MAX * (3 + sluice_v1_Setting_size) +
-                       (CLUSTER_SETTINGS_MAX - WITHDRAWN_MAX) * (3 + PLAIN_SETTING_BYTES) +
-                       CLUSTER_POSITIONS_MAX * (3 + sluice_v1_NamedPosition_size) +
-                       CLUSTER_RULES_MAX *
-                           (4 + sluice_v1_RuleState_size - CLUSTER_UNFINISHED_BYTES) +
-                       CLUSTER_UNFINISHED_ALL_BYTES + 8 + CLUSTER_RULES_TEXT_BYTES + 8 +
-                       CLUSTER_FORMATS_BYTES + 8 + CLUSTER_SCHEMAS_BYTES +
-                       CLUSTER_LETTER_ROWS_MAX * (3 + sluice_v1_RuleLetterRow_size) +
-                       CLUSTER_FEEDS_MAX * (4 + sluice_v1_CollectedFeed_size) +
-                       CLUSTER_ALL_RUNS_MAX * (4 + sluice_v1_ProducerRun_size) +
-                       CLUSTER_LOADS_MAX * (4 + sluice_v1_Load_size) +
-                       CLUSTER_GAPS_MAX * (3 + sluice_v1_Gap_size) +
-                       CLUSTER_CLOSED_GAPS_MAX * (4 + sluice_v1_GapEntry_size) <=
-                   CHECKPOINT_BYTES_MAX,
-               "the largest checkpoint can be written and read");
+static_assert(sizeof(struct checkpoint_header) + 2 * sizeof(sluice_v1_Checkpoint) +
+                      WITHDRAWN_MAX * (3 + sluice_v1_Setting_size) +
+                      (CLUSTER_SETTINGS_MAX - WITHDRAWN_MAX) * (3 + PLAIN_SETTING_BYTES) +
+                      CLUSTER_POSITIONS_MAX * (3 + sluice_v1_NamedPosition_size) +
+                      CLUSTER_RULES_MAX *
+                          (4 + sluice_v1_RuleState_size - CLUSTER_UNFINISHED_BYTES) +
+                      CLUSTER_UNFINISHED_ALL_BYTES + 8 + CLUSTER_RULES_TEXT_BYTES + 8 +
+                      CLUSTER_FORMATS_BYTES + 8 + CLUSTER_SCHEMAS_BYTES +
+                      CLUSTER_LETTER_ROWS_MAX * (3 + sluice_v1_RuleLetterRow_size) +
+                      CLUSTER_FEEDS_MAX * (4 + sluice_v1_CollectedFeed_size) +
+                      CLUSTER_ALL_RUNS_MAX * (4 + sluice_v1_ProducerRun_size) +
+                      CLUSTER_LOADS_MAX * (4 + sluice_v1_Load_size) +
+                      CLUSTER_GAPS_MAX * (3 + sluice_v1_Gap_size) +
+                      CLUSTER_CLOSED_GAPS_MAX * (4 + sluice_v1_GapEntry_size) <=
+                  CHECKPOINT_BYTES_MAX,
+              "the largest checkpoint can be written and read");
 
 /* A repeated field of the message, and the array that stands for it. */
 struct list {

@@ -32,8 +32,8 @@ struct wire_hello {
     uint64_t unix_s;
     uint8_t log_id[HANDSHAKE_ID_BYTES];
 };
-_Static_assert(sizeof(struct wire_hello) == HANDSHAKE_HELLO_COPIED, "sent");
-_Static_assert(offsetof(struct wire_hello, log_id) == HANDSHAKE_HELLO_BYTES, "the same as before");
+static_assert(sizeof(struct wire_hello) == HANDSHAKE_HELLO_COPIED, "sent");
+static_assert(offsetof(struct wire_hello, log_id) == HANDSHAKE_HELLO_BYTES, "the same as before");
 
 struct wire_welcome {
     uint32_t magic;
@@ -41,7 +41,7 @@ struct wire_welcome {
     uint16_t node;
     uint8_t directory_id[HANDSHAKE_ID_BYTES];
 };
-_Static_assert(sizeof(struct wire_welcome) == HANDSHAKE_WELCOME_BYTES, "sent");
+static_assert(sizeof(struct wire_welcome) == HANDSHAKE_WELCOME_BYTES, "sent");
 
 struct wire_refuse {
     uint32_t magic;
@@ -49,10 +49,10 @@ struct wire_refuse {
     uint16_t sentence_bytes;
     char sentence[HANDSHAKE_SENTENCE_MAX];
 };
-_Static_assert(sizeof(struct wire_refuse) == HANDSHAKE_REFUSE_BYTES, "sent");
-_Static_assert(HANDSHAKE_REFUSE_BYTES <= HANDSHAKE_HELLO_BYTES &&
-                   HANDSHAKE_HELLO_COPIED <= PEER_HANDSHAKE_MAX,
-               "fits");
+static_assert(sizeof(struct wire_refuse) == HANDSHAKE_REFUSE_BYTES, "sent");
+static_assert(HANDSHAKE_REFUSE_BYTES <= HANDSHAKE_HELLO_BYTES &&
+                  HANDSHAKE_HELLO_COPIED <= PEER_HANDSHAKE_MAX,
+              "fits");
 
 /* --- verdicts -------------------------------------------------------------------------------- */
 

@@ -39,8 +39,6 @@
 #ifndef SLUICE_CLUSTER_HANDSHAKE_H
 #define SLUICE_CLUSTER_HANDSHAKE_H
 
-#include <stdbool.h>
-
 #include "cluster/wire/peer_frame.h"
 
 #define HANDSHAKE_MAGIC        0x4b485053u /* "SPHK" */

@@ -16,10 +16,10 @@
 #include "base/text.h"
 #include "cluster/wire/peer_frame.h"
 
-_Static_assert((int)MEMBER_VOTER == RAFT_VOTER && (int)MEMBER_STANDBY == RAFT_STANDBY,
-               "a role is the engine's");
-_Static_assert(CLUSTER_MEMBERS_MAX *(MEMBER_ADDRESS_BYTES + 9) + 16 < PEER_CONFIGURATION_BYTES_MAX,
-               "all members fit into a configuration");
+static_assert((int)MEMBER_VOTER == RAFT_VOTER && (int)MEMBER_STANDBY == RAFT_STANDBY,
+              "a role is the engine's");
+static_assert(CLUSTER_MEMBERS_MAX * (MEMBER_ADDRESS_BYTES + 9) + 16 < PEER_CONFIGURATION_BYTES_MAX,
+              "all members fit into a configuration");
 
 static bool host_is_ipv6(const char *host)
 {

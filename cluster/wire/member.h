@@ -15,7 +15,6 @@
 #ifndef SLUICE_CLUSTER_MEMBER_H
 #define SLUICE_CLUSTER_MEMBER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -19,7 +19,7 @@ struct wire_fetch {
     uint32_t bytes;
     uint32_t more;
 };
-_Static_assert(sizeof(struct wire_fetch) == PEER_FETCH_BYTES, "sent");
+static_assert(sizeof(struct wire_fetch) == PEER_FETCH_BYTES, "sent");
 
 struct wire_fetched {
     uint64_t from;
@@ -27,7 +27,7 @@ struct wire_fetched {
     uint32_t open;
     uint8_t before[SHA256_BYTES];
 };
-_Static_assert(sizeof(struct wire_fetched) == PEER_FETCHED_BYTES, "sent");
+static_assert(sizeof(struct wire_fetched) == PEER_FETCHED_BYTES, "sent");
 
 void peer_fetch_put(uint8_t buf[PEER_FETCH_BYTES], const struct peer_fetch *m)
 {

@@ -28,8 +28,8 @@
 #define PEER_FETCH_BYTES     24u
 #define PEER_FETCHED_BYTES   48u
 #define PEER_FETCH_BYTES_MAX (64u * 1024u * 1024u) /* in one FETCH */
-_Static_assert(PEER_FETCHED_BYTES + PEER_ENTRY_BYTES + PEER_PAYLOAD_MAX <= PEER_POST_MAX,
-               "one entry always fits");
+static_assert(PEER_FETCHED_BYTES + PEER_ENTRY_BYTES + PEER_PAYLOAD_MAX <= PEER_POST_MAX,
+              "one entry always fits");
 
 enum peer_fetch_coding {
     FETCH_PLAIN,

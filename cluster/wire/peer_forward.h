@@ -39,7 +39,7 @@ struct peer_forward {
     uint32_t place;
     uint8_t payload_sha256[SHA256_BYTES];
 };
-_Static_assert(sizeof(struct peer_forward) == 64, "sent");
+static_assert(sizeof(struct peer_forward) == 64, "sent");
 
 #define PEER_PLACE_FIRST 0x80000000u
 #define PEER_PLACE_LATE  PEER_PLACE_FIRST /* the count is never 0 */
@@ -66,7 +66,7 @@ struct peer_forwarded {
     uint32_t outcome; /* enum peer_outcome; of the others than DECIDED the rest is 0 */
     uint32_t exceptions;
 };
-_Static_assert(sizeof(struct peer_forwarded) == 48, "sent");
+static_assert(sizeof(struct peer_forwarded) == 48, "sent");
 
 struct peer_exception {
     uint64_t first_index;
@@ -75,15 +75,15 @@ struct peer_exception {
     uint16_t reason; /* enum Reason of wire.proto: DUPLICATE or ID_CONFLICT */
     uint16_t zero;
 };
-_Static_assert(sizeof(struct peer_exception) == 16, "sent");
+static_assert(sizeof(struct peer_exception) == 16, "sent");
 
 #define PEER_FORWARD_IOVS 4u
 #define PEER_FORWARD_MAX                                                                           \
     (sizeof(struct peer_forward) + BLOCK_PAYLOAD_MAX + (BLOCK_EVENTS_MAX + 1) * sizeof(uint64_t))
-_Static_assert(PEER_FORWARD_MAX <= PEER_POST_MAX, "every block can be forwarded");
-_Static_assert(sizeof(struct peer_forwarded) + BLOCK_EVENTS_MAX * sizeof(struct peer_exception) <=
-                   PEER_POST_MAX,
-               "every answer can be sent");
+static_assert(PEER_FORWARD_MAX <= PEER_POST_MAX, "every block can be forwarded");
+static_assert(sizeof(struct peer_forwarded) + BLOCK_EVENTS_MAX * sizeof(struct peer_exception) <=
+                  PEER_POST_MAX,
+              "every answer can be sent");
 
 /* The body of a FORWARD of the sealed block b; head and b are borrowed by the iovecs. */
 void peer_forward_put(struct peer_forward *head, const struct block *b, uint64_t process,

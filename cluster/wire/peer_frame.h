@@ -66,12 +66,12 @@
 #define PEER_HEAD_MAX    PEER_POST_MAX /* of any type */
 #define PEER_PAYLOAD_MAX (LOG_RECORD_BYTES_MAX - LOG_HEADER_BYTES)
 
-_Static_assert(PEER_HEAD_MAX >= PEER_APPEND_HEAD_MAX && PEER_HEAD_MAX >= PEER_HANDSHAKE_MAX &&
-                   PEER_HEAD_MAX >= PEER_SNAPSHOT_HEAD_MAX && PEER_HEAD_MAX <= PEER_BODY_MAX,
-               "one buffer holds any head");
-_Static_assert(PEER_BODY_MAX >= PEER_APPEND_HEAD_MAX + PEER_PAYLOAD_MAX,
-               "a single entry can always be sent");
-_Static_assert(PEER_PAYLOAD_MAX % 8 == 0, "what follows a payload is aligned, too");
+static_assert(PEER_HEAD_MAX >= PEER_APPEND_HEAD_MAX && PEER_HEAD_MAX >= PEER_HANDSHAKE_MAX &&
+                  PEER_HEAD_MAX >= PEER_SNAPSHOT_HEAD_MAX && PEER_HEAD_MAX <= PEER_BODY_MAX,
+              "one buffer holds any head");
+static_assert(PEER_BODY_MAX >= PEER_APPEND_HEAD_MAX + PEER_PAYLOAD_MAX,
+              "a single entry can always be sent");
+static_assert(PEER_PAYLOAD_MAX % 8 == 0, "what follows a payload is aligned, too");
 
 enum peer_type {
     PEER_HELLO = 1,
@@ -103,7 +103,7 @@ enum peer_type {
 #define PEER_TYPES_FIRST    PEER_TYPE_SET(PEER_HELLO)
 #define PEER_TYPES_ANSWER   (PEER_TYPE_SET(PEER_WELCOME) | PEER_TYPE_SET(PEER_REFUSE))
 #define PEER_TYPES_WELCOMED (((1u << PEER_TYPE_END) - 1) & ~((1u << PEER_REQUEST_VOTE) - 1))
-_Static_assert(PEER_TYPE_END <= 32, "a set of types is 32 bits");
+static_assert(PEER_TYPE_END <= 32, "a set of types is 32 bits");
 
 struct peer_header {
     uint32_t magic;
@@ -115,8 +115,8 @@ struct peer_header {
     uint32_t head_crc;
     uint64_t epoch;
 };
-_Static_assert(sizeof(struct peer_header) == PEER_HEADER_BYTES, "sent");
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "sent little-endian");
+static_assert(sizeof(struct peer_header) == PEER_HEADER_BYTES, "sent");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "sent little-endian");
 
 /* A frame whose head is there and whole. */
 struct peer_frame {

@@ -22,7 +22,7 @@ struct wire_request_vote {
     uint64_t last_log_index;
     uint64_t last_log_term;
 };
-_Static_assert(sizeof(struct wire_request_vote) == PEER_REQUEST_VOTE_BYTES, "sent");
+static_assert(sizeof(struct wire_request_vote) == PEER_REQUEST_VOTE_BYTES, "sent");
 
 struct wire_vote_result {
     uint64_t term;
@@ -33,7 +33,7 @@ struct wire_vote_result {
     uint16_t features;
     uint16_t capacity;
 };
-_Static_assert(sizeof(struct wire_vote_result) == PEER_VOTE_RESULT_BYTES, "sent");
+static_assert(sizeof(struct wire_vote_result) == PEER_VOTE_RESULT_BYTES, "sent");
 
 struct wire_append {
     uint64_t term;
@@ -44,7 +44,7 @@ struct wire_append {
     uint64_t prev_log_term;
     uint64_t leader_commit;
 };
-_Static_assert(sizeof(struct wire_append) == PEER_APPEND_BYTES, "sent");
+static_assert(sizeof(struct wire_append) == PEER_APPEND_BYTES, "sent");
 
 struct wire_append_result {
     uint64_t term;
@@ -55,7 +55,7 @@ struct wire_append_result {
     uint64_t rejected;
     uint64_t last_log_index;
 };
-_Static_assert(sizeof(struct wire_append_result) == PEER_APPEND_RESULT_BYTES, "sent");
+static_assert(sizeof(struct wire_append_result) == PEER_APPEND_RESULT_BYTES, "sent");
 
 struct wire_snapshot {
     uint64_t term;
@@ -67,7 +67,7 @@ struct wire_snapshot {
     uint32_t configuration_bytes;
     uint32_t data_bytes;
 };
-_Static_assert(sizeof(struct wire_snapshot) == PEER_SNAPSHOT_BYTES, "sent");
+static_assert(sizeof(struct wire_snapshot) == PEER_SNAPSHOT_BYTES, "sent");
 
 struct wire_timeout_now {
     uint64_t term;
@@ -76,7 +76,7 @@ struct wire_timeout_now {
     uint64_t last_log_index;
     uint64_t last_log_term;
 };
-_Static_assert(sizeof(struct wire_timeout_now) == PEER_TIMEOUT_NOW_BYTES, "sent");
+static_assert(sizeof(struct wire_timeout_now) == PEER_TIMEOUT_NOW_BYTES, "sent");
 
 static uint32_t pad8(uint32_t bytes) { return (bytes + 7) & ~7u; }
 

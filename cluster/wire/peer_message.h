@@ -72,7 +72,7 @@ struct peer_wire_entry {
     uint32_t zstd_bytes;
     uint8_t payload_sha256[SHA256_BYTES];
 };
-_Static_assert(sizeof(struct peer_wire_entry) == PEER_ENTRY_BYTES, "sent");
+static_assert(sizeof(struct peer_wire_entry) == PEER_ENTRY_BYTES, "sent");
 
 void peer_wire_entry_put(struct peer_wire_entry *ret, const struct peer_entry *entry);
 void peer_wire_entry_get(struct log_record *ret, const struct peer_wire_entry *w, uint64_t index);

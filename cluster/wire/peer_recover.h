@@ -18,7 +18,6 @@
 #ifndef SLUICE_CLUSTER_PEER_RECOVER_H
 #define SLUICE_CLUSTER_PEER_RECOVER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -54,7 +53,7 @@ struct peer_recover {
     uint32_t audit_bytes, change_bytes;
     uint16_t source, zero[3];
 };
-_Static_assert(sizeof(struct peer_recover) == PEER_RECOVER_BYTES, "sent");
+static_assert(sizeof(struct peer_recover) == PEER_RECOVER_BYTES, "sent");
 
 struct peer_recover_view {
     struct peer_recover head;

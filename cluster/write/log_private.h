@@ -33,7 +33,7 @@ struct mark {
     uint64_t durable;
     uint64_t cut_from; /* 0: no cut in progress */
 };
-_Static_assert(sizeof(struct mark) == 16, "stored");
+static_assert(sizeof(struct mark) == 16, "stored");
 
 enum prepare_state { PREPARE_NONE, PREPARE_FILLING, PREPARE_READY, PREPARE_NO_SPACE };
 

@@ -10,7 +10,6 @@
 #include <linux/fiemap.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -30,7 +29,7 @@
 #define ZFS_MAGIC  0x2fc12fc1
 #define FITS       "ext4, XFS and btrfs fit"
 
-_Static_assert(COPY_BYTES % LOG_ALIGN == 0, "O_DIRECT");
+static_assert(COPY_BYTES % LOG_ALIGN == 0, "O_DIRECT");
 
 enum kind { IN_PLACE, ELSEWHERE, UNKNOWN };
 
@@ -38,8 +37,8 @@ struct map {
     struct fiemap head;
     struct fiemap_extent extent[EXTENTS];
 };
-_Static_assert(sizeof(struct map) == sizeof(struct fiemap) + EXTENTS * sizeof(struct fiemap_extent),
-               "as the kernel fills it");
+static_assert(sizeof(struct map) == sizeof(struct fiemap) + EXTENTS * sizeof(struct fiemap_extent),
+              "as the kernel fills it");
 
 static int read_map(int fd, uint64_t from, struct map *m)
 {

@@ -26,7 +26,6 @@
 #include <net/ethernet.h>
 #include <net/if.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -35,7 +35,7 @@ struct chain {
     int dir;
 };
 
-static _Noreturn void fail(const char *what)
+[[noreturn]] static void fail(const char *what)
 {
     fprintf(stderr, "bench_start: %s\n", what);
     exit(1);
@@ -112,7 +112,7 @@ static void put_record(struct chain *c, uint8_t *to, uint32_t seed, uint64_t off
 /* A sealed segment, cut behind its seal unless it is the last one. */
 static void put_segment(struct chain *c, bool last)
 {
-    static _Alignas(LOG_ALIGN) uint8_t file[3 * LOG_ALIGN];
+    static alignas(LOG_ALIGN) uint8_t file[3 * LOG_ALIGN];
     struct segment s = { .epoch = segment_epoch(c->at.term),
                          .first = c->at.index + 1,
                          .bytes = SEGMENT_BYTES };

@@ -5,7 +5,6 @@
  * Each entry has two bytes in front of it: its length, and by how many seconds it is later.
  */
 #include <assert.h>
-#include <stdbool.h>
 #include <string.h>
 
 #include "base/clock.h"

@@ -17,10 +17,10 @@
 #define MESSAGE_BYTES_MAX 1000u
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
-__typeof__(transfer_connect) __wrap_transfer_connect;
-__typeof__(transfer_read) __wrap_transfer_read;
-__typeof__(transfer_write) __wrap_transfer_write;
-__typeof__(transfer_read_ahead) __wrap_transfer_read_ahead;
+typeof(transfer_connect) __wrap_transfer_connect;
+typeof(transfer_read) __wrap_transfer_read;
+typeof(transfer_write) __wrap_transfer_write;
+typeof(transfer_read_ahead) __wrap_transfer_read_ahead;
 
 static const char head[] = "HTTP/1.1 101 \r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
                            "Sec-WebSocket-Accept: 0123456789012345678901234567\r\n\r\n";

@@ -47,7 +47,7 @@
 enum part { NOTHING, WORKER, ADMISSION, STORE, INDEXER, TREE, PACKER, PRINTER };
 
 static enum part counted;
-static _Thread_local bool counting;
+static thread_local bool counting;
 static uint64_t now_ns = NS_PER_S, sha256_bytes, last_index, next_id, decided, accepted, sends;
 static struct cluster_app app;
 static struct store *store;

@@ -11,7 +11,6 @@
 #ifndef SLUICE_TESTS_INSTRUCTIONS_FAKE_RING_H
 #define SLUICE_TESTS_INSTRUCTIONS_FAKE_RING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

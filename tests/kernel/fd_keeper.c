@@ -27,7 +27,7 @@ static char names[KEPT_MAX * 256];
 
 static void receive(int from)
 {
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
+    alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
     char text[256] = "", name[256];
     struct iovec body = { text, sizeof text - 1 };
     struct msghdr m = {

@@ -18,7 +18,7 @@
 
 static _Atomic bool armed;
 static _Atomic uint64_t calls;
-static _Thread_local bool exempt;
+static thread_local bool exempt;
 static pid_t watched[ALLOC_GUARD_THREADS_MAX];
 static unsigned watched_n;
 static void *frame[FRAMES_MAX];

@@ -6,7 +6,6 @@
 #ifndef SLUICE_TESTS_ALLOC_GUARD_H
 #define SLUICE_TESTS_ALLOC_GUARD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -29,7 +29,7 @@ struct writer {
     uint64_t per_s, n, *ns; /* of an open loop */
 };
 
-static _Alignas(SMALL_BYTES) uint8_t data[LARGE_BYTES];
+static alignas(SMALL_BYTES) uint8_t data[LARGE_BYTES];
 
 static void check(bool holds, const char *what)
 {

@@ -5,8 +5,6 @@
 #ifndef SLUICE_TESTS_LIB_CAPABILITY_H
 #define SLUICE_TESTS_LIB_CAPABILITY_H
 
-#include <stdbool.h>
-
 /* Does io_uring work, with the features of Linux 6.1? */
 bool capability_has_io_uring(void);
 /* May this process give a UDP socket a receive buffer of this size? */

@@ -73,7 +73,8 @@ static X509 *again(X509 *x)
 
 EVP_PKEY *rig_key(void)
 {
-    static const unsigned char secret[32] = "a key that everybody may have   ";
+    __attribute__((nonstring)) static const unsigned char secret[32] =
+        "a key that everybody may have   ";
     EVP_PKEY *key = EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, NULL, secret, sizeof secret);
 
     assert_non_null(key);

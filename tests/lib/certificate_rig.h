@@ -8,7 +8,6 @@
 #define SLUICE_TESTS_CERTIFICATE_RIG_H
 
 #include <openssl/x509v3.h>
-#include <stdbool.h>
 
 #define RIG_NAMES_MAX 20
 

@@ -13,7 +13,6 @@
 #define SLUICE_TESTS_DAEMON_H
 
 #include <sched.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

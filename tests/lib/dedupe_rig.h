@@ -8,7 +8,6 @@
 #ifndef SLUICE_TESTS_DEDUPE_RIG_H
 #define SLUICE_TESTS_DEDUPE_RIG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/file.h"

@@ -70,7 +70,7 @@ void fake_admin_source(struct fake_admin *f, struct admin_source *ret);
 
 /* Stands in for query_answer() in programs that are linked with --wrap=query_answer, over the log
  * of the last fake_admin_source(). */
-__typeof__(query_answer) __wrap_query_answer;
+typeof(query_answer) __wrap_query_answer;
 
 /* The same for questions about XDP, and the settings of a policy. */
 void fake_xdp_source(struct admin_source *ret);

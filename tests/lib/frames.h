@@ -9,7 +9,6 @@
 #define SLUICE_TESTS_FRAMES_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -25,8 +25,8 @@
 #include "base/protobuf/wire.h"
 #include "base/clock.h"
 
-static const uint8_t cluster_id_bytes[16] = "a test's cluster";
-static const uint8_t hash_key_bytes[16] = "a test's hashkey";
+__attribute__((nonstring)) static const uint8_t cluster_id_bytes[16] = "a test's cluster";
+__attribute__((nonstring)) static const uint8_t hash_key_bytes[16] = "a test's hashkey";
 
 enum io_engine rig_engine(void)
 {
@@ -232,12 +232,12 @@ uint64_t rig_random(uint64_t *state)
 
 /* --- what clients send --------------------------------------------------------------------- */
 
-_Thread_local uint64_t rig_timestamp_ns;
+thread_local uint64_t rig_timestamp_ns;
 
 size_t rig_event(uint8_t *buf, size_t cap, unsigned type, uint32_t source, uint64_t id)
 {
     pb_ostream_t stream = pb_ostream_from_buffer(buf, cap);
-    static _Thread_local sluice_v1_Event e;
+    static thread_local sluice_v1_Event e;
 
     e = (sluice_v1_Event)sluice_v1_Event_init_zero;
     e.type = (sluice_v1_EventType)type;
@@ -336,7 +336,7 @@ uint64_t rig_fence;
 size_t rig_batch_frame(uint8_t *buf, size_t cap, uint64_t request, const uint8_t *batch,
                        size_t bytes)
 {
-    static _Thread_local uint8_t body[1 << 20];
+    static thread_local uint8_t body[1 << 20];
     size_t at = 0;
 
     assert_true(bytes + 64 < sizeof body && bytes + 64 < cap);
@@ -516,7 +516,7 @@ static ssize_t stream_read(struct rig_stream *s)
 
 int rig_next(struct rig_stream *s, const uint8_t **ret, size_t *ret_bytes)
 {
-    static _Thread_local uint8_t frame[1 << 20];
+    static thread_local uint8_t frame[1 << 20];
     uint64_t length, body;
 
     for (;;) {

@@ -74,7 +74,7 @@ uint64_t rig_random(uint64_t *state);
 void rig_print(const struct ledger *l);
 
 /* The timestamp of the next events that this thread makes; 0: now. */
-extern _Thread_local uint64_t rig_timestamp_ns;
+extern thread_local uint64_t rig_timestamp_ns;
 /* Makes a valid trade with this source number and id number. id 0 leaves the id out. Returns its
  * bytes. */
 size_t rig_event(uint8_t *buf, size_t cap, unsigned type, uint32_t source, uint64_t id);

@@ -24,7 +24,7 @@
 #define REDIAL_NS      (2 * NS_PER_MS)
 #define SILENT_NS_MAX  (2 * NS_PER_S) /* for a lane that may use another daemon */
 
-_Static_assert(REQUEST_FIRST + LANE_WINDOW_MAX < 16384, "a request's varint has two bytes");
+static_assert(REQUEST_FIRST + LANE_WINDOW_MAX < 16384, "a request's varint has two bytes");
 
 static uint64_t next_id = 1; /* of all lanes */
 

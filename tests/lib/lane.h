@@ -17,7 +17,6 @@
 #ifndef SLUICE_TESTS_LANE_H
 #define SLUICE_TESTS_LANE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -20,7 +20,6 @@
 #define SLUICE_TESTS_LOAD_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "tests/lib/veth.h"

@@ -7,8 +7,6 @@
 #ifndef SLUICE_TESTS_MESSAGE_H
 #define SLUICE_TESTS_MESSAGE_H
 
-#include <stdbool.h>
-
 #include "edit.h"
 
 struct message_maker {

@@ -19,7 +19,7 @@ void chain_fini(struct chain *c)
 
 void chain_add(struct chain *c, uint32_t type, const void *payload, uint32_t bytes)
 {
-    static _Alignas(LOG_ALIGN) uint8_t buf[LOG_RECORD_BYTES_MAX];
+    static alignas(LOG_ALIGN) uint8_t buf[LOG_RECORD_BYTES_MAX];
     struct pack_record r = {
         .record = { c->n + 1, c->term, c->time_ns, type, bytes, { 0 } },
         .payload = malloc(bytes + 1),

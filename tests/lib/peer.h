@@ -12,7 +12,6 @@
 #ifndef SLUICE_TESTS_PEER_H
 #define SLUICE_TESTS_PEER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -6,7 +6,6 @@
 #ifndef SLUICE_TESTS_SAMPLE_H
 #define SLUICE_TESTS_SAMPLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

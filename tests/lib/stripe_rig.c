@@ -10,7 +10,7 @@
 
 void stripe_rig_add_block(struct chain *c, const struct wire *event, uint32_t events, uint64_t mix)
 {
-    static _Alignas(8) uint8_t payload[BLOCK_PAYLOAD_MAX];
+    static alignas(8) uint8_t payload[BLOCK_PAYLOAD_MAX];
     static struct block_desc desc[BLOCK_EVENTS_MAX];
     const uint16_t ranges = mix % 7 == 0 ? 2 : 0;
     struct block_header h = { BLOCK_MAGIC,

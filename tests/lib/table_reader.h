@@ -4,7 +4,6 @@
 #ifndef SLUICE_TESTS_TABLE_READER_H
 #define SLUICE_TESTS_TABLE_READER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -15,7 +15,7 @@ struct test_record {
     uint32_t payload_bytes;
     uint32_t events;
     struct block_desc desc[BLOCK_EVENTS_MAX];
-    _Alignas(8) uint8_t payload[BLOCK_PAYLOAD_MAX];
+    alignas(8) uint8_t payload[BLOCK_PAYLOAD_MAX];
 };
 
 /* Makes a LOG_EVENTS record without events. Returns NULL if there is no memory. */

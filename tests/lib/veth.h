@@ -11,7 +11,6 @@
 #ifndef SLUICE_TESTS_VETH_H
 #define SLUICE_TESTS_VETH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define VETH_SENDER_IP "10.99.0.1"

@@ -33,7 +33,7 @@ void expect_frame(struct xdp_rig *r, const void *frame, size_t bytes, int verdic
 
 void expect(struct xdp_rig *r, const struct frame *f, int verdict, const struct xdp_counters *moved)
 {
-    static _Alignas(8) uint8_t frame[8192];
+    static alignas(8) uint8_t frame[8192];
 
     expect_frame(r, frame, frame_build(f, frame, sizeof frame), verdict, moved);
 }

@@ -232,7 +232,7 @@ def other_program(p, flag):
         with open(path + ".c", "w", encoding="ascii") as f:
             f.write(TINY)
         machine = os.uname().machine
-        p.server.run("clang -O2 -target bpf -I/usr/include/%s-linux-gnu -c %s.c -o %s.o" % (machine, path, path))
+        p.server.run("clang-22 -O2 -target bpf -I/usr/include/%s-linux-gnu -c %s.c -o %s.o" % (machine, path, path))
     p.server.run("ip link set dev %s %s obj %s.o sec xdp" % (p.s, flag, path))
     return p.server.program(p.s)
 

@@ -59,7 +59,7 @@ static int copy(const struct log_copy *c, bool may_fail, bool *ret_fault,
 
 uint64_t backup_check_log(struct disk *d, const struct history *h, uint64_t last, const char *what)
 {
-    static _Alignas(LOG_ALIGN) uint8_t buf[LOG_RECORD_BYTES_MAX];
+    static alignas(LOG_ALIGN) uint8_t buf[LOG_RECORD_BYTES_MAX];
     struct log_reader *r;
     struct log_record record;
     const void *payload;

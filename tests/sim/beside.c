@@ -196,7 +196,7 @@ int __wrap_openat(int dir, const char *name, int flags, ...)
 WRAP(pread);
 ssize_t __wrap_pread(int fd, void *buf, size_t bytes, off_t offset)
 {
-    static _Alignas(LOG_ALIGN) uint8_t pages[8 * LOG_ALIGN];
+    static alignas(LOG_ALIGN) uint8_t pages[8 * LOG_ALIGN];
     const size_t skip = (size_t)offset % LOG_ALIGN;
     int64_t n;
 

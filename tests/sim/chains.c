@@ -21,7 +21,7 @@ static unsigned followed_n;
 
 static void note(const char *name)
 {
-    __typeof__(*followed) *f = &followed[followed_n++ % CHAINS_MAX];
+    typeof(*followed) *f = &followed[followed_n++ % CHAINS_MAX];
 
     strcpy(f->name, name);
     f->node = number_of(sim.current);

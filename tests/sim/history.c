@@ -27,7 +27,7 @@ static const struct committed_entry *known(uint64_t index)
 /* The node may be about to apply an entry that its own reader has read. */
 static const struct log_record *read_entry(struct sim_node *n, uint64_t index)
 {
-    static _Alignas(4096) uint8_t buf[LOG_RECORD_BYTES_MAX];
+    static alignas(4096) uint8_t buf[LOG_RECORD_BYTES_MAX];
     static struct log_record record;
     const struct committed_entry *was = known(index);
     struct log_reader *r;

@@ -148,7 +148,7 @@ static int entry_find(struct sim_node *n, uint64_t index, struct peer_entry *ret
  * copied, because reading the next one invalidates it. Returns 0, -EINPROGRESS or -EILSEQ. */
 static int send_entries(struct sim_node *n, unsigned to, struct raft_append_entries *rest)
 {
-    static _Alignas(8) uint8_t buf[PEER_APPEND_BUF(PEER_ENTRIES_MAX)];
+    static alignas(8) uint8_t buf[PEER_APPEND_BUF(PEER_ENTRIES_MAX)];
     static uint8_t payload[PEER_ENTRIES_MAX][LOG_RECORD_BYTES_MAX];
     static struct log_record record[PEER_ENTRIES_MAX];
     static struct peer_compressor compressor = { .level = 1 };
@@ -226,7 +226,7 @@ void links_flush(struct sim_node *n)
 
 int sim_send(void *arg, const struct raft_message *raft)
 {
-    static _Alignas(8) uint8_t buf[PEER_HEADER_BYTES + PEER_HEAD_MAX];
+    static alignas(8) uint8_t buf[PEER_HEADER_BYTES + PEER_HEAD_MAX];
     struct sim_node *n = arg;
     unsigned from = number_of(n), to = (unsigned)raft->server_id;
     struct link *l = &sim.link[from][to];
@@ -266,7 +266,7 @@ int sim_send(void *arg, const struct raft_message *raft)
 
 int sim_post(void *arg, const struct node_post *p)
 {
-    static _Alignas(8) uint8_t header[PEER_HEADER_BYTES];
+    static alignas(8) uint8_t header[PEER_HEADER_BYTES];
     struct sim_node *n = arg;
     struct link *l = &sim.link[number_of(n)][p->to];
     struct iovec iov[POST_IOVS + 1] = { { header, sizeof header } };

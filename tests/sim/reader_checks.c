@@ -20,7 +20,7 @@
 
 #define TERMS_KEPT 64u /* by a base */
 
-_Static_assert(EVENTS_MAX < 32, "a bit for each event of an entry");
+static_assert(EVENTS_MAX < 32, "a bit for each event of an entry");
 
 static uint64_t epoch_at(const struct history *h, uint64_t index)
 {

@@ -48,7 +48,7 @@ static uint64_t source_first(void *arg)
 
 static int source_get(void *arg, uint64_t index, struct log_record *ret, const void **ret_payload)
 {
-    static _Alignas(4096) uint8_t buf[LOG_RECORD_BYTES_MAX];
+    static alignas(4096) uint8_t buf[LOG_RECORD_BYTES_MAX];
     struct sim_node *n = arg;
     int e;
 

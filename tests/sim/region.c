@@ -75,7 +75,7 @@ static uint64_t term_of(const struct sim_node *n, uint64_t index)
 
 void region_remember(struct sim_node *n, uint64_t applied)
 {
-    static _Alignas(4096) uint8_t buf[LOG_RECORD_BYTES_MAX];
+    static alignas(4096) uint8_t buf[LOG_RECORD_BYTES_MAX];
     struct log_record record;
     struct log_reader *r;
     const void *payload;

@@ -24,7 +24,7 @@
 
 #define ROWS (RULE_LETTERS_MAX / RULES_ROW_LETTERS)
 
-_Static_assert(EVENTS_MAX <= 64, "a bit for each slot");
+static_assert(EVENTS_MAX <= 64, "a bit for each slot");
 
 struct delivered {
     struct delivered *next;
@@ -82,7 +82,7 @@ static void digest_of(const struct cluster_rules *t, bool as_paused, uint8_t ret
     uint8_t bytes[sluice_v1_RuleTable_size + RULE_NAMES * sluice_v1_RuleState_size];
     pb_ostream_t out = pb_ostream_from_buffer(bytes, sizeof bytes);
 
-    _Static_assert(sizeof t->row[0] == 7 * sizeof(uint64_t), "a row has no padding");
+    static_assert(sizeof t->row[0] == 7 * sizeof(uint64_t), "a row has no padding");
     memset(ret, 0, SHA256_BYTES);
     put(&out, sluice_v1_RuleTable_fields, &t->table);
     for (uint32_t i = 0; i < t->n; i++) {

@@ -44,7 +44,6 @@
 #ifndef SLUICE_TESTS_SIM_H
 #define SLUICE_TESTS_SIM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/clock.h"
@@ -87,7 +86,7 @@
 #define RULE_LETTERS_MAX 8192u /* that one rule ever has */
 
 /* The linker leads the product's calls of `name` to __wrap_name (see the Makefile). */
-#define WRAP(name) extern __typeof__(name) __real_##name, __wrap_##name
+#define WRAP(name) extern typeof(name) __real_##name, __wrap_##name
 
 /* Paths that only some runs reach. Each should be in a tenth of them, or more. */
 #define RARE_PATHS(X)                                                                              \

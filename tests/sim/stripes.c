@@ -88,7 +88,7 @@ int __wrap_stripe_writer_add(struct stripe_writer *w, const struct log_record *r
 {
     const unsigned node = number_of(sim.current);
     const struct pack_job *j = writing[node];
-    static _Alignas(8) uint8_t altered[BLOCK_PAYLOAD_MAX];
+    static alignas(8) uint8_t altered[BLOCK_PAYLOAD_MAX];
 
     if (is_unfinished())
         violation("K4: node %u writes a stripe before the upgrade is finished", node);

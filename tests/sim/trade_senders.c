@@ -29,8 +29,8 @@
 
 enum input { LAST_STREAM, LAST_FILE, LAST_BODIES, LAST_INPUTS, RACING_INPUT };
 
-_Static_assert(TRADES_MAX == TRADES_IN_FAULTS + LAST_INPUTS * INPUT_BATCHES * BATCH_TRADES,
-               "each last input has trades of its own");
+static_assert(TRADES_MAX == TRADES_IN_FAULTS + LAST_INPUTS * INPUT_BATCHES * BATCH_TRADES,
+              "each last input has trades of its own");
 
 static enum input awaited; /* the first of the last inputs that has not finished */
 

@@ -8,7 +8,6 @@
 #ifndef SLUICE_CLIENT_FEED_REPORT_H
 #define SLUICE_CLIENT_FEED_REPORT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "client/sluice.h"

@@ -5,8 +5,6 @@
 #ifndef SLUICE_CLIENT_FORMAT_H
 #define SLUICE_CLIENT_FORMAT_H
 
-#include <stdbool.h>
-
 #include "client/sluice.h"
 #include "proto/wire.pb.h"
 

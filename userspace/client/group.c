@@ -43,8 +43,8 @@ struct membership {
     bool ack_due;
 };
 
-_Static_assert(pb_arraysize(sluice_v1_Assignment, granted) == SLUICE_SHARES_MAX,
-               "each granted share has its place in struct membership");
+static_assert(pb_arraysize(sluice_v1_Assignment, granted) == SLUICE_SHARES_MAX,
+              "each granted share has its place in struct membership");
 
 /* --- positions and commits -------------------------------------------------------------------- */
 

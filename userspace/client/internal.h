@@ -23,7 +23,6 @@
 #ifndef SLUICE_CLIENT_INTERNAL_H
 #define SLUICE_CLIENT_INTERNAL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -46,8 +46,8 @@ const char *sluice_reason_name(uint32_t reason)
     };
 #undef NAME
 
-    _Static_assert(sizeof(names) / sizeof(names[0]) == _sluice_v1_Reason_MAX + 1,
-                   "every reason has a name");
+    static_assert(sizeof(names) / sizeof(names[0]) == _sluice_v1_Reason_MAX + 1,
+                  "every reason has a name");
     if (reason < sizeof(names) / sizeof(names[0]) && names[reason])
         return names[reason];
     return "UNKNOWN";

@@ -25,7 +25,7 @@
 #define STRAY_MS_MAX 1000u
 #define ALONE_MS_MAX 5000u
 
-_Static_assert(sizeof(struct sluice_outcome) == 40 || sizeof(void *) != 8, "as said above");
+static_assert(sizeof(struct sluice_outcome) == 40 || sizeof(void *) != 8, "as said above");
 
 static bool comes_again(const struct sluice_client *c, uint32_t reason)
 {

@@ -14,9 +14,9 @@
 
 #define EVENT_TYPE_MAX 127
 
-_Static_assert(sizeof(((sluice_v1_Welcome *)0)->types) ==
-                   CLIENT_TYPES_MAX * sizeof(sluice_v1_TypeName),
-               "kept as they came");
+static_assert(sizeof(((sluice_v1_Welcome *)0)->types) ==
+                  CLIENT_TYPES_MAX * sizeof(sluice_v1_TypeName),
+              "kept as they came");
 
 int client_own_type(const struct sluice_client *c, const char *name)
 {

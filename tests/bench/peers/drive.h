@@ -15,7 +15,6 @@
 #ifndef SLUICE_TESTS_DRIVE_H
 #define SLUICE_TESTS_DRIVE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

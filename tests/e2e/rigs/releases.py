@@ -47,9 +47,11 @@ def build(commit, program="sluiced"):
         if not os.path.exists(os.path.join(binaries, program)):
             archive = subprocess.run(["git", "-C", ROOT, "archive", commit], stdout=subprocess.PIPE, check=True)
             subprocess.run(["tar", "-x", "-C", place], input=archive.stdout, check=True)
-            # Without optimisation it says the same, and compiles in less than half of the time.
+            # Without optimisation it says the same, and compiles in less than half of the time. Its code relies
+            # on `{ 0 }` to clear a whole union.
             subprocess.run(["make", "-s", "-j%d" % os.cpu_count(), "-C", place, "BUILD=release", "PLANT=",
-                            "CFLAGS_release=-O0", "WARN=", "build/release/" + program],
+                            "CFLAGS_release=-O0 -fzero-init-padding-bits=all", "WARN=", "STRICT=", "BPF_CC=clang-22",
+                            "build/release/" + program],
                            check=True, stdout=subprocess.DEVNULL)
     return binaries
 

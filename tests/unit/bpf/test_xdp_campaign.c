@@ -22,8 +22,8 @@
 
 static struct xdp_rig rig;
 static struct xdp_model model;
-static _Alignas(8) uint8_t frame[8192];
-static _Alignas(8) uint8_t valid[8192];
+static alignas(8) uint8_t frame[8192];
+static alignas(8) uint8_t valid[8192];
 static uint8_t payload[4096];
 
 static struct message_maker maker;

@@ -27,7 +27,7 @@
 #define QUEUES 72u /* more than the program knows */
 
 static struct xdp_rig rig;
-static _Alignas(8) uint8_t buf[8192];
+static alignas(8) uint8_t buf[8192];
 static uint8_t payload[66000];
 static unsigned device; /* with QUEUES queues */
 

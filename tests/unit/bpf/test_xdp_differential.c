@@ -237,7 +237,7 @@ static void event_agrees(const struct edit *e, uint64_t i)
 
 static void message_check(const struct edit *e, uint64_t i)
 {
-    static _Alignas(8) uint8_t frame[8192];
+    static alignas(8) uint8_t frame[8192];
     const struct walk *w = &model.walk;
     uint32_t field;
     struct frame f;

@@ -18,7 +18,7 @@
 #define SYN            0x02
 
 static struct xdp_rig rig;
-static _Alignas(8) uint8_t buf[8192];
+static alignas(8) uint8_t buf[8192];
 
 static struct frame udp_frame(bool v6)
 {

@@ -57,7 +57,7 @@ static void parse_agrees(const struct record *r, const uint8_t *payload, const u
                                               [LENGTH] = PACKET_LENGTH };
     uint8_t *exact = malloc(r->frame_bytes);
     enum packet_kind kind;
-    struct packet p;
+    struct packet p = {};
 
     assert_non_null(exact);
     memcpy(exact, frame, r->frame_bytes);
@@ -104,7 +104,7 @@ static int due(const struct record *r, const uint8_t *types, struct xdp_counters
 static void the_program_sees_what_scapy_sees(void **state)
 {
     static uint8_t types[256], payload[4096];
-    static _Alignas(8) uint8_t frame[8192];
+    static alignas(8) uint8_t frame[8192];
     uint64_t n = 0, of_kind[KINDS] = { 0 };
     struct xdp_counters moved;
     struct record r;

@@ -46,7 +46,7 @@ static void allowed_is(const char *source, bool allowed)
 
 static int send_one(const struct frame *f)
 {
-    static _Alignas(8) uint8_t frame[4096];
+    static alignas(8) uint8_t frame[4096];
 
     return xdp_rig_run(&rig, frame, frame_build(f, frame, sizeof frame));
 }
@@ -428,7 +428,7 @@ static void what_a_source_may_send_comes_back_with_time(void **state)
 
 static void more_sources_than_are_remembered_are_all_served(void **state)
 {
-    static _Alignas(8) uint8_t frame[512];
+    static alignas(8) uint8_t frame[512];
     struct frame f = event_from("2001:db8::1");
     size_t bytes = frame_build(&f, frame, sizeof frame);
 

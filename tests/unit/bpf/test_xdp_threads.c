@@ -23,7 +23,7 @@
 #define LONG    (3600 * SECOND)
 
 static struct xdp_rig rig;
-static _Alignas(8) uint8_t frame[256];
+static alignas(8) uint8_t frame[256];
 static size_t frame_bytes;
 static atomic_uint taken, running;
 

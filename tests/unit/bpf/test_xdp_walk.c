@@ -20,7 +20,7 @@ static struct xdp_model model;
 /* Through both; the user-space walk reads an exact copy. */
 static struct walk walk_of(const void *data, size_t bytes)
 {
-    static _Alignas(8) uint8_t frame[8192];
+    static alignas(8) uint8_t frame[8192];
     struct frame f;
 
     frame_init(&f, data, bytes);
@@ -287,7 +287,7 @@ static void nothing_behind_the_datagram_is_read(void **state)
     static const char whole[] = "\x08\x01\x12\x03"
                                 "abc\x60\x81\x01",
                       batch[] = "\x0a\x02\x08\x01\x0a\x82\x00\x08\x02\x12\x01x";
-    static _Alignas(8) uint8_t frame[4096];
+    static alignas(8) uint8_t frame[4096];
 
     for (size_t i = 0; i < 2; i++) {
         const char *data = i ? batch : whole;

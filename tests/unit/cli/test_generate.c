@@ -9,7 +9,6 @@
 
 #include <errno.h>
 #include <pb_decode.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -87,7 +87,7 @@ static struct frame batch_frame(const unsigned *types)
 
 static int send_one(const struct frame *f)
 {
-    static _Alignas(8) uint8_t frame[4096];
+    static alignas(8) uint8_t frame[4096];
 
     return xdp_rig_run(&rig, frame, frame_build(f, frame, sizeof frame));
 }

@@ -303,7 +303,7 @@ static void what_was_admitted_for_a_cut_entry_is_forgotten_and_refused(void **st
 static void apply_genesis(uint8_t hash_key[HASH_KEY_BYTES])
 {
     sluice_v1_Genesis g = { .format = BLOCK_VERSION };
-    _Alignas(8) uint8_t bytes[sluice_v1_Genesis_size + 8] = { 0 };
+    alignas(8) uint8_t bytes[sluice_v1_Genesis_size + 8] = { 0 };
     pb_ostream_t s = pb_ostream_from_buffer(bytes, sizeof bytes);
     struct log_record r = { .index = 2, .type = LOG_GENESIS };
 

@@ -88,7 +88,7 @@ static void write_and_link(void)
 
 static void assert_record(struct log_reader *r, uint64_t index, uint32_t salt)
 {
-    static _Alignas(LOG_ALIGN) uint8_t buf[LOG_RECORD_BYTES_MAX];
+    static alignas(LOG_ALIGN) uint8_t buf[LOG_RECORD_BYTES_MAX];
     struct log_record record;
     const void *payload;
 
@@ -141,7 +141,7 @@ static void a_start_takes_its_last_segment_for_itself(void **state)
 /* Segments that have only a seal, written directly, since the log would fill each with zeros. */
 static void write_many(void)
 {
-    static _Alignas(LOG_ALIGN) uint8_t file[2 * LOG_ALIGN];
+    static alignas(LOG_ALIGN) uint8_t file[2 * LOG_ALIGN];
 
     assert_int_equal(open_log(&fixture_origin), 0); /* writes the mark */
     t.end = fixture_origin;

@@ -53,7 +53,7 @@ static void make_log(struct disk *d, uint64_t from, uint32_t salt, uint64_t term
     struct log *l;
 
     assert_int_equal(open_log(d, &l, &damage), 0);
-    for (unsigned i = 0; log_last_index(l) < 34 + more; i++) {
+    while (log_last_index(l) < 34 + more) {
         uint64_t index = log_last_index(l) + 1;
         uint32_t bytes = index % 2 == 0 ? 120000 : 700 * (uint32_t)index;
         uint64_t t = index < 20 ? FIXTURE_TERM : FIXTURE_TERM + (3ull << 20);

@@ -158,7 +158,7 @@ static void an_entry_that_a_round_cannot_read_is_left_to_the_caller(void **state
 
 static void a_fetch_sleeps_until_its_round_has_ended(void **state)
 {
-    _Alignas(8) uint8_t body[PEER_FETCH_BYTES];
+    alignas(8) uint8_t body[PEER_FETCH_BYTES];
 
     peer_fetch_put(body, &(struct peer_fetch){ .from = 5, .to = 5, .bytes = BYTES });
     assert_int_equal(fetch_asked(c, 2, body, sizeof body), 0);

@@ -517,7 +517,7 @@ static void who_rejoins_is_of_no_attempt_any_more(void **state)
 /* The one that it copies from is brought into a later epoch meanwhile. */
 static void no_entry_of_a_later_epoch_than_promised_is_copied(void **state)
 {
-    static _Alignas(8) uint8_t body[PEER_POST_MAX];
+    static alignas(8) uint8_t body[PEER_POST_MAX];
     struct log_record r = { .index = 6, .time_ns = UINT64_MAX / 2, .type = LOG_BARRIER };
     const struct peer_entry entry = { .record = &r };
     uint8_t digest[SHA256_BYTES];

@@ -19,7 +19,7 @@
 #define FRAME_MAX (BYTES_MAX + 400u)
 #define ETHERNET  14u
 
-static _Alignas(8) uint8_t built[FRAME_MAX];
+static alignas(8) uint8_t built[FRAME_MAX];
 static uint8_t payload[BYTES_MAX];
 static uint64_t seed;
 

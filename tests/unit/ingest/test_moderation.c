@@ -305,7 +305,7 @@ static struct witness witness_open(void)
  * Returns 0 while the kernel stamps datagrams only when they are read, as it does at first. */
 static uint64_t await_arrival(struct witness w)
 {
-    _Alignas(struct cmsghdr) uint8_t control[CMSG_SPACE(sizeof(struct timespec))];
+    alignas(struct cmsghdr) uint8_t control[CMSG_SPACE(sizeof(struct timespec))];
     struct msghdr m = { .msg_control = control, .msg_controllen = sizeof control };
     struct pollfd p = { .fd = w.receiver, .events = POLLIN };
     struct timespec stamp;

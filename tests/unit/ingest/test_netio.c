@@ -28,7 +28,7 @@
 
 static enum io_engine engine;
 static struct netio *io;
-static _Alignas(8) uint8_t buffer[NETIO_POOLS][BUFFERS][BUFFER_BYTES];
+static alignas(8) uint8_t buffer[NETIO_POOLS][BUFFERS][BUFFER_BYTES];
 static uint8_t much[1 << 20];
 static int opened[FDS_MAX];
 static unsigned opened_n;

@@ -24,7 +24,7 @@ static struct rig_stream fast, slow;
 static struct rig_receipt receipt;
 static uint64_t requests;
 static _Atomic uint64_t worker_ns; /* 0: the clock is real */
-static _Thread_local bool is_test_thread;
+static thread_local bool is_test_thread;
 
 int clock_gettime(clockid_t id, struct timespec *ret)
 {

@@ -48,7 +48,7 @@ static const unsigned type_of[LEDGER_CLASSES] = { 64, 65, 66, 67 };
 /* The worker judges a flood by its rate, which a slow machine would not reach. So those tests move
  * its clock themselves, and each reading adds a tick. Their own deadlines keep the real time. */
 static _Atomic uint64_t worker_ns, tick_ns; /* without a tick, the clock is real */
-static _Thread_local bool moves_clock;
+static thread_local bool moves_clock;
 
 int clock_gettime(clockid_t id, struct timespec *ret)
 {

@@ -345,7 +345,7 @@ static void walk_over(const struct receipt *r)
 
 static void a_receipt_cut_or_flipped_anywhere_is_survived(void **state)
 {
-    static const uint8_t id[16] = "0123456789abcdef";
+    __attribute__((nonstring)) static const uint8_t id[16] = "0123456789abcdef";
     struct receipt_exception e[] = {
         { .position = 1, .reason = 100, .first_index = 300, .first_slot = 4 },
         { .position = 2, .reason = 3 }

@@ -487,7 +487,7 @@ static void one_byte_at_a_time_is_enough(void **state)
     assert_int_equal(s, 0);
     assert_int_equal(c, 0);
     assert_int_equal(put(p.client, "hello", 5), 5);
-    for (unsigned i = 0; tls_drainable(p.client) > 1; i++) {
+    while (tls_drainable(p.client) > 1) {
         move(&p, p.client, p.server);
         assert_int_equal(tls_read(p.server, got, 5), -EAGAIN);
         assert_false(tls_pending(p.server));

@@ -201,7 +201,7 @@ static size_t heap_bytes(void)
 /* Returns the bytes that a reader keeps after it has read the newest record. */
 static size_t bytes_of_reader(struct rig *r)
 {
-    static _Alignas(LOG_ALIGN) uint8_t buf[LOG_RECORD_BYTES_MAX];
+    static alignas(LOG_ALIGN) uint8_t buf[LOG_RECORD_BYTES_MAX];
     const size_t before = heap_bytes();
     struct log_record record;
     struct log_reader *reader;

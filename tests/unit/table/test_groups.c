@@ -21,7 +21,7 @@
 #define LEVELS 1000u
 #define OWN    SETTINGS_CUSTOM_MIN
 
-static _Thread_local const char *own_name; /* as in the daemon */
+static thread_local const char *own_name; /* as in the daemon */
 static const char *name_of(unsigned type) { return type == OWN ? own_name : NULL; }
 
 static void add(struct sorter *s, uint8_t type, unsigned events)

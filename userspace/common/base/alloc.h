@@ -11,7 +11,7 @@
 #include <sys/mman.h>
 
 /* One zeroed object of that type, for free(); NULL without memory. */
-#define ALLOC_ALIGNED(type) ((type *)alloc_aligned(_Alignof(type), sizeof(type)))
+#define ALLOC_ALIGNED(type) ((type *)alloc_aligned(alignof(type), sizeof(type)))
 
 /* `bytes` is a multiple of `align`, a power of two, as the size of a type is. */
 static inline void *alloc_aligned(size_t align, size_t bytes)

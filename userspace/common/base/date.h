@@ -4,7 +4,6 @@
 #ifndef SLUICE_BASE_DATE_H
 #define SLUICE_BASE_DATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define DAY_S 86400

@@ -5,7 +5,7 @@
 
 #include "base/digits.h"
 
-_Static_assert(DECIMAL_TEXT_BYTES >= 39 + 1 + DECIMAL_SCALE_MAX + 1, "a sum fits");
+static_assert(DECIMAL_TEXT_BYTES >= 39 + 1 + DECIMAL_SCALE_MAX + 1, "a sum fits");
 
 static char *put_whole(char *to, unsigned __int128 whole)
 {

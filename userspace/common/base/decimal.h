@@ -11,7 +11,6 @@
 #define SLUICE_BASE_DECIMAL_H
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -18,7 +18,7 @@
 #define DIGITS_EIGHT       100000000u
 #define DIGITS_ZEROS       0x3030303030303030u
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the first digit is the lowest byte");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the first digit is the lowest byte");
 
 /* The digits of a number below 10^8, as bytes from 0 to 9. It divides two lanes by 100, and then
  * four lanes by 10, each with one multiplication. */

@@ -12,7 +12,7 @@ uint32_t name_distance(const char *a, const char *b)
     uint32_t row[3][129];
     size_t a_bytes = strnlen(a, 128), b_bytes = strnlen(b, 128);
 
-    _Static_assert(sizeof row[0] / sizeof row[0][0] > 128, "a row holds the longest text");
+    static_assert(sizeof row[0] / sizeof row[0][0] > 128, "a row holds the longest text");
     for (size_t j = 0; j <= b_bytes; j++)
         row[0][j] = (uint32_t)j;
     for (size_t i = 1; i <= a_bytes; i++) {

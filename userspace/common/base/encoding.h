@@ -11,7 +11,6 @@
 #ifndef SLUICE_BASE_ENCODING_H
 #define SLUICE_BASE_ENCODING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

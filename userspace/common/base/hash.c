@@ -107,7 +107,7 @@ struct key128 hash_event_key(const uint8_t key[HASH_KEY_BYTES], const void *sour
     text[0] = (uint8_t)source_bytes;
     memcpy(text + 1, source, source_bytes);
     memcpy(text + 1 + source_bytes, id, id_bytes);
-    _Static_assert(sizeof out == crypto_shorthash_siphashx24_BYTES, "128 bits");
+    static_assert(sizeof out == crypto_shorthash_siphashx24_BYTES, "128 bits");
     crypto_shorthash_siphashx24((unsigned char *)&out, text, 1 + source_bytes + id_bytes, key);
     return out;
 }

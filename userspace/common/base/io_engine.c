@@ -8,14 +8,13 @@
 #include <errno.h>
 #include <linux/io_uring.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #define NOT_CHOSEN (-1)
 
-_Static_assert(NOT_CHOSEN != IO_ENGINE_URING && NOT_CHOSEN != IO_ENGINE_EPOLL, "no engine");
+static_assert(NOT_CHOSEN != IO_ENGINE_URING && NOT_CHOSEN != IO_ENGINE_EPOLL, "no engine");
 
 static _Atomic int chosen = NOT_CHOSEN;
 

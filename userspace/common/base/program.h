@@ -8,7 +8,6 @@
 #ifndef SLUICE_BASE_PROGRAM_H
 #define SLUICE_BASE_PROGRAM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define PROGRAM_BYTES_MAX ((size_t)8 << 20)

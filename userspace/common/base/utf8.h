@@ -5,7 +5,6 @@
 #define SLUICE_BASE_UTF8_H
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -33,7 +32,7 @@ static inline unsigned bytes16_first(mask16 m)
 #else
     uint64_t half[2];
 
-    _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the first byte is the lowest");
+    static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the first byte is the lowest");
     memcpy(half, &m, sizeof half);
     if (half[0] != 0)
         return (unsigned)__builtin_ctzll(half[0]) / 8;

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-_Static_assert(sizeof(struct watch_stamp) == 5 * sizeof(uint64_t), "compared as bytes");
+static_assert(sizeof(struct watch_stamp) == 5 * sizeof(uint64_t), "compared as bytes");
 
 /* Zeros for a file that cannot be seen. */
 static void stamp(const struct watch *w, struct watch_stamp ret[WATCH_FILES_MAX])

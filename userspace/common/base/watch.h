@@ -12,7 +12,6 @@
 #ifndef SLUICE_BASE_WATCH_H
 #define SLUICE_BASE_WATCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define WATCH_FILES_MAX 3u

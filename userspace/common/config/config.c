@@ -550,7 +550,7 @@ int config_init_defaults(struct config *c)
 {
     char error[CONFIG_ERROR_BYTES];
 
-    _Static_assert(CONFIG_BLOCK_ROOM_BYTES < 16 * KiB, "less than the smallest block");
+    static_assert(CONFIG_BLOCK_ROOM_BYTES < 16 * KiB, "less than the smallest block");
     memset(c, 0, sizeof *c);
     c->calendars = malloc(sizeof *c->calendars);
     const int e = c->calendars != NULL ? calendar_set_init(c->calendars) : -ENOMEM;
@@ -607,7 +607,7 @@ int config_parse(const char *file, const char *text, size_t bytes, struct config
     struct yaml_doc doc;
     int result = yaml_parse(&doc, file, text, bytes, error);
 
-    _Static_assert(CONFIG_ERROR_BYTES >= YAML_ERROR_BYTES, "yaml_parse() writes into error");
+    static_assert(CONFIG_ERROR_BYTES >= YAML_ERROR_BYTES, "yaml_parse() writes into error");
     if (result == 0)
         result = config_read(file, doc.nodes > 0 ? &doc.node[0] : NULL, c, error);
     else

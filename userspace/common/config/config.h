@@ -15,7 +15,6 @@
 #define SLUICE_CONFIG_CONFIG_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

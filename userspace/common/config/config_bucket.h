@@ -5,7 +5,6 @@
 #ifndef SLUICE_CONFIG_CONFIG_BUCKET_H
 #define SLUICE_CONFIG_CONFIG_BUCKET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define CONFIG_BUCKET_TEXT_BYTES 1024u

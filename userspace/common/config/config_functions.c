@@ -106,7 +106,7 @@ static void take_region(struct config_function *f)
     char region[sizeof f->region];
     int end = 0;
 
-    _Static_assert(sizeof region == 64, "as in the format");
+    static_assert(sizeof region == 64, "as in the format");
     if (f->region[0] == '\0' &&
         sscanf(f->lambda, "https://lambda.%63[a-z0-9-].amazonaws.com%n", region, &end) == 1 &&
         end > 0)

@@ -513,4 +513,4 @@ const struct config_key config_keys[] = {
 };
 
 const uint32_t config_keys_n = sizeof config_keys / sizeof *config_keys;
-_Static_assert(sizeof config_keys / sizeof *config_keys <= CONFIG_KEYS_MAX, "origin_line[]");
+static_assert(sizeof config_keys / sizeof *config_keys <= CONFIG_KEYS_MAX, "origin_line[]");

@@ -15,7 +15,7 @@ static void calendars_text(const struct calendar_set *set, char text[CONFIG_VALU
 {
     size_t used = 1;
 
-    _Static_assert(CALENDAR_SET_MAX * (CALENDAR_NAME_BYTES + 2) < CONFIG_VALUE_BYTES, "fits");
+    static_assert(CALENDAR_SET_MAX * (CALENDAR_NAME_BYTES + 2) < CONFIG_VALUE_BYTES, "fits");
     strcpy(text, "[");
     for (uint32_t i = 1; i < set->n; i++) {
         snprintf(text + used, CONFIG_VALUE_BYTES - used, "%s%s", i > 1 ? ", " : "",

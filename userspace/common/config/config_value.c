@@ -462,8 +462,8 @@ void config_item_text(const struct config *c, const struct config_key *key, uint
     const struct config_members *m = from;
     char ip[INET6_ADDRSTRLEN];
 
-    _Static_assert(INET6_ADDRSTRLEN + sizeof "/128" <= CONFIG_ITEM_BYTES, "a network fits");
-    _Static_assert(CONFIG_INTERFACE_BYTES <= CONFIG_ITEM_BYTES, "an interface fits");
+    static_assert(INET6_ADDRSTRLEN + sizeof "/128" <= CONFIG_ITEM_BYTES, "a network fits");
+    static_assert(CONFIG_INTERFACE_BYTES <= CONFIG_ITEM_BYTES, "an interface fits");
     assert(i < list_max(key->type));
     switch (key->type) {
     case TYPE_ADDRESSES:
@@ -492,12 +492,12 @@ void config_item_text(const struct config *c, const struct config_key *key, uint
 
 uint32_t config_count_items(const struct config *c, const struct config_key *key)
 {
-    _Static_assert(offsetof(struct config_networks, n) == 0, "every list begins with n");
-    _Static_assert(offsetof(struct config_addresses, n) == 0, "every list begins with n");
-    _Static_assert(offsetof(struct config_uids, n) == 0, "every list begins with n");
-    _Static_assert(offsetof(struct config_interfaces, n) == 0, "every list begins with n");
-    _Static_assert(offsetof(struct config_texts, n) == 0, "every list begins with n");
-    _Static_assert(offsetof(struct config_members, n) == 0, "every list begins with n");
+    static_assert(offsetof(struct config_networks, n) == 0, "every list begins with n");
+    static_assert(offsetof(struct config_addresses, n) == 0, "every list begins with n");
+    static_assert(offsetof(struct config_uids, n) == 0, "every list begins with n");
+    static_assert(offsetof(struct config_interfaces, n) == 0, "every list begins with n");
+    static_assert(offsetof(struct config_texts, n) == 0, "every list begins with n");
+    static_assert(offsetof(struct config_members, n) == 0, "every list begins with n");
     assert(list_max(key->type) > 0);
     return *(const uint32_t *)((const char *)c + key->offset);
 }
@@ -542,10 +542,10 @@ void config_value_text(const struct config *c, const struct config_key *key,
     char item[CONFIG_ITEM_BYTES];
     const char *s = from;
 
-    _Static_assert(CONFIG_NETWORKS_MAX * (INET6_ADDRSTRLEN + 8) < CONFIG_VALUE_BYTES, "fits");
-    _Static_assert(CONFIG_TEXTS_MAX * (CONFIG_TEXT_BYTES + 4) < CONFIG_VALUE_BYTES, "fits");
-    _Static_assert(CONFIG_MEMBERS_MAX * (CONFIG_ITEM_BYTES + 4) < CONFIG_VALUE_BYTES, "fits");
-    _Static_assert(CONFIG_PATH_BYTES * 2 + 8 < CONFIG_VALUE_BYTES, "fits");
+    static_assert(CONFIG_NETWORKS_MAX * (INET6_ADDRSTRLEN + 8) < CONFIG_VALUE_BYTES, "fits");
+    static_assert(CONFIG_TEXTS_MAX * (CONFIG_TEXT_BYTES + 4) < CONFIG_VALUE_BYTES, "fits");
+    static_assert(CONFIG_MEMBERS_MAX * (CONFIG_ITEM_BYTES + 4) < CONFIG_VALUE_BYTES, "fits");
+    static_assert(CONFIG_PATH_BYTES * 2 + 8 < CONFIG_VALUE_BYTES, "fits");
     ret_text[0] = '\0';
     switch (key->type) {
     case TYPE_NUMBER:

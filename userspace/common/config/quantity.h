@@ -16,7 +16,6 @@
 #ifndef SLUICE_CONFIG_QUANTITY_H
 #define SLUICE_CONFIG_QUANTITY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 int quantity_read(const char *key, const char *text, uint64_t *ret);

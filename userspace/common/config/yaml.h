@@ -13,7 +13,6 @@
 #ifndef SLUICE_CONFIG_YAML_H
 #define SLUICE_CONFIG_YAML_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

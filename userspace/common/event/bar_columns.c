@@ -42,8 +42,8 @@ size_t bar_column_text(char ret[BAR_CELL_BYTES], const struct bar_column *c,
                        const sluice_v1_QueryRequest *r, const struct bar_out *bar,
                        enum time_form times)
 {
-    _Static_assert(BAR_CELL_BYTES >= DECIMAL_TEXT_BYTES && BAR_CELL_BYTES >= TEXT_TIME_BYTES_MAX,
-                   "each cell fits");
+    static_assert(BAR_CELL_BYTES >= DECIMAL_TEXT_BYTES && BAR_CELL_BYTES >= TEXT_TIME_BYTES_MAX,
+                  "each cell fits");
     assert(bar->symbol_bytes <= BAR_SYMBOL_BYTES_MAX);
     char *end = ret;
 
@@ -74,8 +74,8 @@ static void put_price(char to[PRICE_BYTES], __int128 price, bool is_there)
 
 void bar_to_message(sluice_v1_QueryBar *ret, const struct bar_out *bar)
 {
-    _Static_assert(sizeof ret->volume >= DECIMAL_TEXT_BYTES, "any sum fits");
-    _Static_assert(sizeof ret->symbol == BAR_SYMBOL_BYTES_MAX + 1, "any symbol fits");
+    static_assert(sizeof ret->volume >= DECIMAL_TEXT_BYTES, "any sum fits");
+    static_assert(sizeof ret->symbol == BAR_SYMBOL_BYTES_MAX + 1, "any symbol fits");
     assert(bar->symbol_bytes <= BAR_SYMBOL_BYTES_MAX);
     *ret = (sluice_v1_QueryBar){ .time_ns = bar->time_ns, .trades = bar->trades };
     memcpy(ret->symbol, bar->symbol, bar->symbol_bytes);

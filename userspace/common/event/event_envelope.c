@@ -51,8 +51,8 @@ void envelope_defaults_set(const struct settings *s)
 /* Each thread has a copy, so it takes the lock only after a change. */
 static const struct settings_envelope *defaults_get(void)
 {
-    static _Thread_local struct settings_envelope copy;
-    static _Thread_local uint64_t seen;
+    static thread_local struct settings_envelope copy;
+    static thread_local uint64_t seen;
 
     if (seen != changes) {
         pthread_mutex_lock(&lock);

@@ -18,8 +18,8 @@
 /* A control character takes six bytes, and an event has at most 60,000. Only levels and short
  * members grow more than that: a level of 6 bytes becomes 59 at most. rawBase64 has
  * the whole event again. */
-_Static_assert(6 * 60000 + 80000 + 2 * EVENT_LEVELS_MAX * 24 + 16384 <= EVENT_JSON_BYTES_MAX,
-               "the longest event has room");
+static_assert(6 * 60000 + 80000 + 2 * EVENT_LEVELS_MAX * 24 + 16384 <= EVENT_JSON_BYTES_MAX,
+              "the longest event has room");
 
 const char *const event_shape_name[EVENT_SHAPES + 1] = { "event", "envelope", "original" };
 

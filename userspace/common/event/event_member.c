@@ -65,8 +65,8 @@ static const char *const session[] = {
     NULL, "closed", "pre_market", "regular", "post_market", NULL
 };
 
-_Static_assert(sizeof side / sizeof *side == _sluice_v1_Side_ARRAYSIZE + 1, "each has a name");
-_Static_assert(sizeof session / sizeof *session == _sluice_v1_Session_ARRAYSIZE + 1, "as above");
+static_assert(sizeof side / sizeof *side == _sluice_v1_Side_ARRAYSIZE + 1, "each has a name");
+static_assert(sizeof session / sizeof *session == _sluice_v1_Session_ARRAYSIZE + 1, "as above");
 
 const char *const event_level_name[3] = { "price", "size", "orders" };
 
@@ -217,7 +217,7 @@ static struct value time_text(struct event_view *v, uint64_t ns)
         return none();
     if (v->times_in_ms)
         return decimal(v, false, ns / NS_PER_MS, 0);
-    _Static_assert(EVENT_MADE_BYTES_MAX >= TEXT_TIME_BYTES_MAX, "a time fits");
+    static_assert(EVENT_MADE_BYTES_MAX >= TEXT_TIME_BYTES_MAX, "a time fits");
     text_time_put(v->made, ns);
     return text(v->made, TEXT_TIME_BYTES);
 }
@@ -237,7 +237,7 @@ static bool latency(const struct event_view *v, uint64_t received_ns, struct eve
 
 struct value event_id_value(char made[EVENT_ID_TEXT_MAX], const uint8_t *id, size_t bytes)
 {
-    _Static_assert(EVENT_ID_BYTES_MAX == sizeof((sluice_v1_Event *)0)->id.bytes, "as in Event");
+    static_assert(EVENT_ID_BYTES_MAX == sizeof((sluice_v1_Event *)0)->id.bytes, "as in Event");
     if (text_id_is_readable((const char *)id, bytes))
         return text(id, bytes);
     if (bytes > EVENT_ID_BYTES_MAX)
@@ -364,7 +364,7 @@ uint64_t event_possible_members(const struct event_view *v)
     const bool has_extra = v->top[sluice_v1_Event_extra_tag].data != NULL;
     uint64_t set = known[v->detail][has_extra];
 
-    _Static_assert(sizeof members / sizeof *members <= 64, "each has a bit");
+    static_assert(sizeof members / sizeof *members <= 64, "each has a bit");
     if (set != 0)
         return set;
     for (unsigned i = 0; i < event_members(); i++)

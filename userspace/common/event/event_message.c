@@ -7,9 +7,9 @@
 #include "event/event_private.h"
 #include "proto/event.pb.h"
 
-_Static_assert(BODY_BYTES_LIMIT == sizeof((sluice_v1_Custom *)0)->body.bytes &&
-                   BODY_MADE_BYTES <= EVENT_MADE_BYTES_MAX,
-               "as in event.options");
+static_assert(BODY_BYTES_LIMIT == sizeof((sluice_v1_Custom *)0)->body.bytes &&
+                  BODY_MADE_BYTES <= EVENT_MADE_BYTES_MAX,
+              "as in event.options");
 
 static const struct body_node none;
 

@@ -11,8 +11,8 @@
 #include "event/event_private.h"
 #include "proto/event.pb.h"
 
-_Static_assert(sluice_v1_Event_enrichment_tag < EVENT_TOP_FIELDS, "the last field of Event");
-_Static_assert(sluice_v1_Enrichment_risk_tag < EVENT_ENRICHMENT_FIELDS, "its last member");
+static_assert(sluice_v1_Event_enrichment_tag < EVENT_TOP_FIELDS, "the last field of Event");
+static_assert(sluice_v1_Enrichment_risk_tag < EVENT_ENRICHMENT_FIELDS, "its last member");
 
 /* Reads a field; of one that is there twice the last counts, as protobuf has it. */
 static bool field_read(struct wire *w, struct event_field *field, uint32_t fields,

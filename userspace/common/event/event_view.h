@@ -12,7 +12,6 @@
 #ifndef SLUICE_EVENT_EVENT_VIEW_H
 #define SLUICE_EVENT_EVENT_VIEW_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -78,7 +78,7 @@ const char *rows_group(char ret[ROWS_GROUP_BYTES], sluice_v1_QueryRequest_What w
                        const sluice_v1_QueryCount *count, enum time_form times,
                        const char *(*type_name)(unsigned type))
 {
-    _Static_assert(ROWS_GROUP_BYTES >= TEXT_TIME_BYTES_MAX, "a time fits");
+    static_assert(ROWS_GROUP_BYTES >= TEXT_TIME_BYTES_MAX, "a time fits");
     if (what == sluice_v1_QueryRequest_What_BY_TYPE) {
         put_type(ret, count->type, type_name);
     } else if (what == sluice_v1_QueryRequest_What_BY_MINUTE) {

@@ -14,9 +14,9 @@
 
 #define PLAIN_BYTES_MAX 8192u /* of such an event with all its attributes */
 
-_Static_assert(PLAIN_BYTES_MAX > 2 * (sizeof(sluice_v1_Trade) + offsetof(sluice_v1_Event, detail)) +
-                                     sizeof((sluice_v1_Event *)0)->attributes + 512,
-               "with room for tags and lengths");
+static_assert(PLAIN_BYTES_MAX > 2 * (sizeof(sluice_v1_Trade) + offsetof(sluice_v1_Event, detail)) +
+                                    sizeof((sluice_v1_Event *)0)->attributes + 512,
+              "with room for tags and lengths");
 
 static inline uint8_t *text_put(uint8_t *to, unsigned field, const char *text)
 {

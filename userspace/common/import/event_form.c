@@ -34,11 +34,11 @@ TABLE(enrichment, sluice_v1_Enrichment);
 #define HAS_NO_GAP(lower, message)                                                                 \
     ((1 message##_FIELDLIST(BIT_OF_TAG, )) + 1 ==                                                  \
      2u << sizeof lower##_fields / sizeof(struct form_field))
-_Static_assert(HAS_NO_GAP(trade, sluice_v1_Trade) && HAS_NO_GAP(quote, sluice_v1_Quote) &&
-                   HAS_NO_GAP(bar, sluice_v1_Bar) && HAS_NO_GAP(orderbook, sluice_v1_OrderBook) &&
-                   HAS_NO_GAP(level, sluice_v1_Level) && HAS_NO_GAP(custom, sluice_v1_Custom) &&
-                   HAS_NO_GAP(enrichment, sluice_v1_Enrichment),
-               "event_encode.c and quick_decode.c take entry n as field n + 1");
+static_assert(HAS_NO_GAP(trade, sluice_v1_Trade) && HAS_NO_GAP(quote, sluice_v1_Quote) &&
+                  HAS_NO_GAP(bar, sluice_v1_Bar) && HAS_NO_GAP(orderbook, sluice_v1_OrderBook) &&
+                  HAS_NO_GAP(level, sluice_v1_Level) && HAS_NO_GAP(custom, sluice_v1_Custom) &&
+                  HAS_NO_GAP(enrichment, sluice_v1_Enrichment),
+              "event_encode.c and quick_decode.c take entry n as field n + 1");
 #endif
 
 /* By hand: nanopb's list has the oneof and the map in a form of its own. */
@@ -64,10 +64,9 @@ static const char *const side_names[] = { "SIDE_UNSPECIFIED", "BUY", "SELL" };
 static const char *const session_names[] = { "SESSION_UNSPECIFIED", "CLOSED", "PRE_MARKET",
                                              "REGULAR", "POST_MARKET" };
 
-_Static_assert(sizeof(type_names) / sizeof(type_names[0]) == sluice_v1_EventType_BAR + 1, "");
-_Static_assert(sizeof(side_names) / sizeof(side_names[0]) == _sluice_v1_Side_ARRAYSIZE, "");
-_Static_assert(sizeof(session_names) / sizeof(session_names[0]) == _sluice_v1_Session_ARRAYSIZE,
-               "");
+static_assert(sizeof(type_names) / sizeof(type_names[0]) == sluice_v1_EventType_BAR + 1, "");
+static_assert(sizeof(side_names) / sizeof(side_names[0]) == _sluice_v1_Side_ARRAYSIZE, "");
+static_assert(sizeof(session_names) / sizeof(session_names[0]) == _sluice_v1_Session_ARRAYSIZE, "");
 
 static const char *const *enum_names(const struct form_field *f, unsigned *ret_n)
 {
@@ -313,7 +312,7 @@ static int enum_set(struct form *f, const struct form_field *field, void *at, co
             is_type ? " (a type of your own also goes by its number, 64 to 127)" : "");
     unsigned number = (unsigned)value;
 
-    _Static_assert(sizeof(number) == sizeof(sluice_v1_EventType), "");
+    static_assert(sizeof(number) == sizeof(sluice_v1_EventType), "");
     memcpy(at, &number, sizeof(number));
     return 0;
 }

@@ -16,7 +16,6 @@
 #ifndef SLUICE_IMPORT_EVENT_FORM_H
 #define SLUICE_IMPORT_EVENT_FORM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

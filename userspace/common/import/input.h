@@ -7,7 +7,6 @@
 #ifndef SLUICE_IMPORT_INPUT_H
 #define SLUICE_IMPORT_INPUT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <sys/types.h>

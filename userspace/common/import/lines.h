@@ -16,7 +16,6 @@
 #ifndef SLUICE_IMPORT_LINES_H
 #define SLUICE_IMPORT_LINES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

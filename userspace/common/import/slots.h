@@ -5,7 +5,6 @@
 #ifndef SLUICE_IMPORT_SLOTS_H
 #define SLUICE_IMPORT_SLOTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/alloc.h"

@@ -10,7 +10,6 @@
 #ifndef SLUICE_IMPORT_UNDEFINED_H
 #define SLUICE_IMPORT_UNDEFINED_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -27,11 +27,11 @@ enum {
 };
 
 #define FITS(name, number, member, message, ...)                                                   \
-    _Static_assert(sluice_v1_##message##_size <= sluice_v1_QueryRequest_size, #name);
+    static_assert(sluice_v1_##message##_size <= sluice_v1_QueryRequest_size, #name);
 ADMIN_REQUESTS(FITS, FITS)
-_Static_assert(ADMIN_REQUEST_ENCODED_MAX + WATCH_LIST_MAX * (2 + EVENT_SYMBOL_BYTES_MAX) <=
-                   ADMIN_REQUEST_BYTES_MAX,
-               "the longest request");
+static_assert(ADMIN_REQUEST_ENCODED_MAX + WATCH_LIST_MAX * (2 + EVENT_SYMBOL_BYTES_MAX) <=
+                  ADMIN_REQUEST_BYTES_MAX,
+              "the longest request");
 
 /* Bytes of a field with a one-byte tag. */
 static size_t string_bytes(size_t bytes) { return 1 + wire_varint_bytes(bytes) + bytes; }

@@ -13,7 +13,6 @@
 #ifndef SLUICE_NET_ADMIN_FRAME_H
 #define SLUICE_NET_ADMIN_FRAME_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

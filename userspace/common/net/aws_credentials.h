@@ -24,7 +24,6 @@
 #define SLUICE_NET_AWS_CREDENTIALS_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

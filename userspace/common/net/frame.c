@@ -209,14 +209,14 @@ int frame_get_ping(uint64_t *ret_nonce, const struct frame *f)
 
 int frame_get_pong(uint64_t *ret_nonce, const struct frame *f)
 {
-    _Static_assert(sluice_v1_Ping_nonce_tag == sluice_v1_Pong_nonce_tag, "nonce_get() reads both");
+    static_assert(sluice_v1_Ping_nonce_tag == sluice_v1_Pong_nonce_tag, "nonce_get() reads both");
     assert(f->kind == SERVER_PONG);
     return nonce_get(ret_nonce, f);
 }
 
 int frame_get_held(uint64_t *ret_request, const struct frame *f)
 {
-    _Static_assert(sluice_v1_Ping_nonce_tag == sluice_v1_Held_request_tag, "for nonce_get()");
+    static_assert(sluice_v1_Ping_nonce_tag == sluice_v1_Held_request_tag, "for nonce_get()");
     assert(f->kind == SERVER_HELD);
     return nonce_get(ret_request, f);
 }
@@ -648,7 +648,7 @@ static bool receipt_body(pb_ostream_t *s, const void *arg)
     uint8_t fields[sizeof number / sizeof number[0] * (1 + 10)]; /* a tag and a varint each */
     uint8_t *at = fields;
 
-    _Static_assert(sizeof number / sizeof number[0] <= 16, "each tag is one byte");
+    static_assert(sizeof number / sizeof number[0] <= 16, "each tag is one byte");
     for (uint32_t i = 1; i < sizeof number / sizeof number[0]; i++)
         at = wire_put_number(at, i, number[i]);
     if (!pb_write(s, fields, (size_t)(at - fields)))

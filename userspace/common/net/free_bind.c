@@ -5,7 +5,6 @@
 
 #include <assert.h>
 #include <netinet/in.h>
-#include <stdbool.h>
 
 static bool is_enabled;
 

@@ -14,7 +14,7 @@
 #define HEARTBEAT_STALE_MS   15000u /* a node with this lag is stale */
 #define HEARTBEAT_CURRENT_MS 5000u  /* a node with less lag is current */
 
-_Static_assert(HEARTBEAT_CURRENT_MS < HEARTBEAT_STALE_MS, "readers do not move back and forth");
+static_assert(HEARTBEAT_CURRENT_MS < HEARTBEAT_STALE_MS, "readers do not move back and forth");
 
 /* Returns the interval that a node grants for a request; 0: no heartbeats. */
 static inline uint64_t heartbeat_interval_ns(uint32_t asked_ms)

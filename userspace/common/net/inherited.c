@@ -26,8 +26,8 @@ struct inherited_list *inherited_of_process(void) { return &list; }
 
 void inherited_name(const struct inherited *d, char ret[INHERITED_NAME_BYTES])
 {
-    _Static_assert(sizeof "udp-4294967295-18446744073709551615" <= INHERITED_NAME_BYTES,
-                   "the longest name fits");
+    static_assert(sizeof "udp-4294967295-18446744073709551615" <= INHERITED_NAME_BYTES,
+                  "the longest name fits");
     if (d->kind == INHERITED_SOCKET)
         snprintf(ret, INHERITED_NAME_BYTES, "udp-%u-%ju", d->drops_seen,
                  (uintmax_t)d->block_time_ns_max);

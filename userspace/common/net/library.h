@@ -16,10 +16,9 @@
 #define SLUICE_NET_LIBRARY_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 
-#define LIBRARY_POINTER(name) __typeof__(name) *name;
+#define LIBRARY_POINTER(name) typeof(name) *name;
 #define LIBRARY_NAME(name)    #name "\0"
 
 struct library {

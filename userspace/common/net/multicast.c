@@ -17,7 +17,7 @@ uint32_t multicast_interface(int fd, const char *name, bool *ret_is_up)
     struct ifreq r = { 0 };
     uint32_t ifindex = 0;
 
-    _Static_assert(CONFIG_INTERFACE_BYTES == IFNAMSIZ, "no name is cut");
+    static_assert(CONFIG_INTERFACE_BYTES == IFNAMSIZ, "no name is cut");
     snprintf(r.ifr_name, sizeof r.ifr_name, "%s", name);
     if (ioctl(fd, SIOCGIFINDEX, &r) == 0)
         ifindex = (uint32_t)r.ifr_ifindex;

@@ -4,7 +4,6 @@
 #include "net/token_file.h"
 
 #include <assert.h>
-#include <stdbool.h>
 #include <string.h>
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"

@@ -35,7 +35,7 @@ static bool init(void) { return lib.curl_global_init(CURL_GLOBAL_DEFAULT) == CUR
 struct library transfer_library = { "libcurl.so.4", "libcurl4", FUNCTIONS(LIBRARY_NAME), &lib,
                                     .init = init };
 
-__typeof__(curl_easy_setopt) *transfer_setopt(void) { return lib.curl_easy_setopt; }
+typeof(curl_easy_setopt) *transfer_setopt(void) { return lib.curl_easy_setopt; }
 
 /* Keeps libcurl's own sentence, if it has written one. */
 static int fail(struct transfer *x, CURLcode code)

@@ -85,7 +85,7 @@ void transfer_add_line(struct transfer *x, const char *line);
 /* Sets any other option of libcurl. A number must be a long or a curl_off_t, as its manual says. */
 #define TRANSFER_SET(x, option, value)                                                             \
     (transfer_setopt()((x)->easy, CURLOPT_##option, value) == CURLE_OK)
-__typeof__(curl_easy_setopt) *transfer_setopt(void);
+typeof(curl_easy_setopt) *transfer_setopt(void);
 
 /* Both return 0; -ETIMEDOUT if it is too late or stopped; -ENOMEM; or -EIO. */
 

@@ -15,10 +15,10 @@
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define NO_BREAK_SPACE  "\xc2\xa0"
 
-_Static_assert((EVENT_SYMBOL_BYTES_MAX + 4u) * WATCH_LIST_MAX < WATCH_LIST_BYTES_MAX,
-               "the longest list fits, with quotes and line ends");
-_Static_assert(sizeof(struct query_name) == pb_membersize(sluice_v1_QueryRequest, symbols[0]),
-               "a short list is copied into a request");
+static_assert((EVENT_SYMBOL_BYTES_MAX + 4u) * WATCH_LIST_MAX < WATCH_LIST_BYTES_MAX,
+              "the longest list fits, with quotes and line ends");
+static_assert(sizeof(struct query_name) == pb_membersize(sluice_v1_QueryRequest, symbols[0]),
+              "a short list is copied into a request");
 
 struct span {
     const char *at;

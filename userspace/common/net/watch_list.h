@@ -11,7 +11,6 @@
 #ifndef SLUICE_NET_WATCH_LIST_H
 #define SLUICE_NET_WATCH_LIST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/protobuf/event_bounds.h"

@@ -7,7 +7,6 @@
 #ifndef SLUICE_PATTERN_CONDITION_H
 #define SLUICE_PATTERN_CONDITION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

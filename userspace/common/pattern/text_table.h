@@ -8,7 +8,6 @@
 #ifndef SLUICE_PATTERN_TEXT_TABLE_H
 #define SLUICE_PATTERN_TEXT_TABLE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

@@ -9,7 +9,6 @@
 #ifndef SLUICE_PATTERN_WILDCARD_H
 #define SLUICE_PATTERN_WILDCARD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

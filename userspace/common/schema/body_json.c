@@ -133,7 +133,7 @@ static struct value time_of(char *made, struct body_cell cell, bool in_ms)
     struct body_time t = { 0 };
     struct tm day;
 
-    _Static_assert(BODY_NUMBER_BYTES >= TEXT_TIME_BYTES_MAX, "a time fits");
+    static_assert(BODY_NUMBER_BYTES >= TEXT_TIME_BYTES_MAX, "a time fits");
     (void)body_time(cell, &t);
     if (in_ms)
         return signed_of(made, t.seconds * 1000 + t.nanos / 1000000);

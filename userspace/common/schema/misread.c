@@ -147,7 +147,7 @@ static const char *read_pair(const char *at, char ret_type[SETTINGS_NAME_BYTES],
 {
     int n = 0;
 
-    _Static_assert(SETTINGS_NAME_BYTES == 32, "the widths below");
+    static_assert(SETTINGS_NAME_BYTES == 32, "the widths below");
     if (sscanf(at, "%31[^=, ]=%31[^=, ]%n", ret_type, ret_other, &n) != 2)
         return NULL;
     return at[n] == ',' ? at + n + 1 : at[n] == '\0' ? at + n : NULL;

@@ -17,7 +17,6 @@
 #ifndef SLUICE_SCHEMA_SCHEMA_H
 #define SLUICE_SCHEMA_SCHEMA_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -13,8 +13,8 @@
 
 /* Every member is a uint64_t, so that a new one cannot be forgotten in ledger_add(). */
 #define LEDGER_WORDS (sizeof(struct ledger) / sizeof(uint64_t))
-_Static_assert(sizeof(struct ledger) % sizeof(uint64_t) == 0, "counters only");
-_Static_assert(_sluice_v1_Reason_MAX >= LEDGER_REASONS, "DUPLICATE is no reason to refuse");
+static_assert(sizeof(struct ledger) % sizeof(uint64_t) == 0, "counters only");
+static_assert(_sluice_v1_Reason_MAX >= LEDGER_REASONS, "DUPLICATE is no reason to refuse");
 
 void ledger_add(struct ledger *to, const struct ledger *from)
 {

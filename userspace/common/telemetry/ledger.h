@@ -16,7 +16,6 @@
 #ifndef SLUICE_TELEMETRY_LEDGER_H
 #define SLUICE_TELEMETRY_LEDGER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -61,7 +60,7 @@ enum datagram_drop {
     DROP_SECOND_COPY, /* its events are stored: another line of its feed was first */
     DROP_N,
 };
-_Static_assert(DROP_N <= LEDGER_DROPS && TOKEN_FAULTS <= LEDGER_TOKENS, "each has a counter");
+static_assert(DROP_N <= LEDGER_DROPS && TOKEN_FAULTS <= LEDGER_TOKENS, "each has a counter");
 
 /* Stored: new counters come last. */
 struct ledger {

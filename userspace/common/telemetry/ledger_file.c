@@ -31,8 +31,8 @@ struct ledger_image {
 
 static uint32_t image_crc(const struct ledger_image *i, size_t words)
 {
-    _Static_assert(offsetof(struct ledger_image, since_ns) == 16, "stored");
-    _Static_assert(offsetof(struct ledger_image, word) == 24, "stored");
+    static_assert(offsetof(struct ledger_image, since_ns) == 16, "stored");
+    static_assert(offsetof(struct ledger_image, word) == 24, "stored");
     return crc32c(i->closed, &i->since_ns, sizeof i->since_ns + words * sizeof *i->word);
 }
 

@@ -10,7 +10,7 @@
 
 #define PAGE_ROWS pb_arraysize(sluice_v1_RefusedPage, rows)
 
-_Static_assert(sizeof((sluice_v1_Refused *)0)->first.bytes == CONFIG_REFUSED_BYTES_MAX, "one size");
+static_assert(sizeof((sluice_v1_Refused *)0)->first.bytes == CONFIG_REFUSED_BYTES_MAX, "one size");
 
 void refusal_sample_init(struct refusal_sample *s, uint32_t bytes_max)
 {

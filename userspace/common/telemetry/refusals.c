@@ -22,8 +22,8 @@
 #define SAMPLE_NS          (10 * NS_PER_MS) /* between two of a sender's rows in the sample ... */
 #define SAMPLE_BURST       (REFUSAL_SAMPLE_MAX / 4) /* ... after its whole part of it at once */
 
-_Static_assert(pb_arraysize(sluice_v1_LedgerResponse, refusals) == REFUSALS_MAX, "one size");
-_Static_assert(pb_membersize(sluice_v1_Refusal, address) >= INET6_ADDRSTRLEN, "an address fits");
+static_assert(pb_arraysize(sluice_v1_LedgerResponse, refusals) == REFUSALS_MAX, "one size");
+static_assert(pb_membersize(sluice_v1_Refusal, address) >= INET6_ADDRSTRLEN, "an address fits");
 
 static bool rate_allows(uint64_t *tat_ns, uint64_t now_ns, uint64_t interval_ns, uint32_t burst)
 {

@@ -15,7 +15,6 @@
 #define SLUICE_TELEMETRY_REFUSALS_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

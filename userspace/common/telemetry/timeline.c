@@ -8,9 +8,9 @@
 
 #include "telemetry/latency.h"
 
-_Static_assert(sizeof((sluice_v1_RuleFigures *)0)->latency == sizeof((struct latency *)0)->n,
-               "the same histogram");
-_Static_assert(60 % TIMELINE_STEP_S == 0, "a minute has whole steps");
+static_assert(sizeof((sluice_v1_RuleFigures *)0)->latency == sizeof((struct latency *)0)->n,
+              "the same histogram");
+static_assert(60 % TIMELINE_STEP_S == 0, "a minute has whole steps");
 
 static float rate(uint64_t now, uint64_t before, double seconds)
 {

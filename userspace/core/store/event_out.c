@@ -13,8 +13,8 @@
 #include "cluster/cluster.h"
 #include "proto/event.pb.h"
 
-_Static_assert(sluice_v1_Enrichment_size + 2 <= EVENT_OUT_ENRICHMENT_MAX, "tag, length, message");
-_Static_assert(sluice_v1_Enrichment_size < 128, "its length is one byte");
+static_assert(sluice_v1_Enrichment_size + 2 <= EVENT_OUT_ENRICHMENT_MAX, "tag, length, message");
+static_assert(sluice_v1_Enrichment_size < 128, "its length is one byte");
 
 /* --- writing the enrichment: by hand, since every event that is read passes here -------------- */
 

@@ -17,7 +17,6 @@
 #define SLUICE_STORE_EXPIRY_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

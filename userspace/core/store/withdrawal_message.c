@@ -10,12 +10,11 @@
 #include "base/text.h"
 #include "base/utf8.h"
 
-_Static_assert(pb_membersize(sluice_v1_Withdrawal, source) == WITHDRAWN_SOURCE_BYTES + 1 &&
-                   pb_membersize(sluice_v1_Withdrawal, by) ==
-                       pb_membersize(struct withdrawal, by) &&
-                   pb_membersize(sluice_v1_WithdrawalScope, symbol) == WITHDRAWN_SYMBOL_BYTES + 1 &&
-                   pb_arraysize(sluice_v1_WithdrawalScope, types) == WITHDRAWN_TYPES_MAX,
-               "admin.options");
+static_assert(pb_membersize(sluice_v1_Withdrawal, source) == WITHDRAWN_SOURCE_BYTES + 1 &&
+                  pb_membersize(sluice_v1_Withdrawal, by) == pb_membersize(struct withdrawal, by) &&
+                  pb_membersize(sluice_v1_WithdrawalScope, symbol) == WITHDRAWN_SYMBOL_BYTES + 1 &&
+                  pb_arraysize(sluice_v1_WithdrawalScope, types) == WITHDRAWN_TYPES_MAX,
+              "admin.options");
 
 bool withdrawal_from_message(struct withdrawal *ret, const sluice_v1_Withdrawal *m)
 {

@@ -21,7 +21,7 @@
 #define SCOPE_BYTES    256u /* for the longest result of write_scope() */
 #define EXTRA_BYTES    384u /* the shortest value that release 0.6 cannot decode */
 
-_Static_assert(EXTRA_BYTES + 1 == pb_membersize(sluice_v1_Setting, value), "entry.options");
+static_assert(EXTRA_BYTES + 1 == pb_membersize(sluice_v1_Setting, value), "entry.options");
 
 /* --- the setting ------------------------------------------------------------------------------ */
 

@@ -189,7 +189,7 @@ static int format_set(const struct format_options *o)
     struct mapping *m = NULL;
     const int rc = mapped_file_mapping(&m, o->common.words.arg[1], request.text);
 
-    _Static_assert(MAPPING_TEXT_BYTES_MAX < sizeof request.text, "a mapping fits");
+    static_assert(MAPPING_TEXT_BYTES_MAX < sizeof request.text, "a mapping fits");
     mapping_free(m);
     return rc != CLI_OK ? rc : change(o, &request, "set");
 }

@@ -7,7 +7,6 @@
 #include "cli/manual.h"
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -135,10 +135,10 @@ static int make_request(const struct tail_options *o, struct admin_request *ret)
     sluice_v1_TailRequest *r = &ret->tail;
     int rc = take_names(q, r);
 
-    _Static_assert(sizeof r->types == sizeof q->types && sizeof r->pattern == sizeof q->pattern &&
-                       sizeof r->source == sizeof q->sources[0] &&
-                       sizeof r->symbol == sizeof q->symbols[0],
-                   "both are the same");
+    static_assert(sizeof r->types == sizeof q->types && sizeof r->pattern == sizeof q->pattern &&
+                      sizeof r->source == sizeof q->sources[0] &&
+                      sizeof r->symbol == sizeof q->symbols[0],
+                  "both are the same");
     r->types_count = q->types_count;
     memcpy(r->types, q->types, sizeof r->types);
     r->other_types_count = q->other_types_count;

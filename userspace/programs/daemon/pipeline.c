@@ -99,7 +99,7 @@
 
 #define COMPARISONS_MAX 1024u /* of a worker, on their way */
 
-_Static_assert(CONFIG_WORKERS_MAX == CLUSTER_WORKERS_MAX, "every worker has a link");
+static_assert(CONFIG_WORKERS_MAX == CLUSTER_WORKERS_MAX, "every worker has a link");
 
 void pipeline_fail(void *arg, const char *sentence)
 {
@@ -129,8 +129,8 @@ static void on_settings(void *arg, const struct settings *settings)
 {
     struct pipeline *p = arg;
 
-    _Static_assert((int)SETTINGS_PACKS_ON == PACKS_ON && (int)SETTINGS_PACKS_OFF == PACKS_OFF,
-                   "passed on as it is");
+    static_assert((int)SETTINGS_PACKS_ON == PACKS_ON && (int)SETTINGS_PACKS_OFF == PACKS_OFF,
+                  "passed on as it is");
     atomic_store(&p->packs, settings->log_packs);
     atomic_store(&p->tree_setting, settings->audit_tree);
     audit_record_reads(settings->audit_reads != 0);

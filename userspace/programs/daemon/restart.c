@@ -21,8 +21,8 @@
 
 #define CATCH_UP_NS_MAX NS_PER_S
 
-_Static_assert(INHERITED_LINKS_MAX == XDP_INTERFACES_MAX, "each interface can have a link");
-_Static_assert(INHERITED_MAX < 2048, "FileDescriptorStoreMax of the unit has room for the probe");
+static_assert(INHERITED_LINKS_MAX == XDP_INTERFACES_MAX, "each interface can have a link");
+static_assert(INHERITED_MAX < 2048, "FileDescriptorStoreMax of the unit has room for the probe");
 
 static uint64_t unused_datagrams; /* discarded before the ledger was open */
 static bool has_nameless;         /* descriptors, which the process cannot remove from the store */

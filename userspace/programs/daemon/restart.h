@@ -8,8 +8,6 @@
 #ifndef SLUICE_DAEMON_RESTART_H
 #define SLUICE_DAEMON_RESTART_H
 
-#include <stdbool.h>
-
 struct pipeline;
 
 /* Moves the descriptors from the supervisor's store into the list of net/inherited.h. */

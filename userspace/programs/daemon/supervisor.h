@@ -7,7 +7,6 @@
 #ifndef SLUICE_DAEMON_SUPERVISOR_H
 #define SLUICE_DAEMON_SUPERVISOR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 bool supervisor_is_there(void);

@@ -6,8 +6,6 @@
 #ifndef SLUICE_DOCTOR_CGROUP_H
 #define SLUICE_DOCTOR_CGROUP_H
 
-#include <stdbool.h>
-
 typedef void (*cgroup_fn)(void *arg, const char *directory, bool v2);
 
 /* Calls fn for the process's group with this controller, and then for each group above it. `root`

@@ -8,7 +8,6 @@
 #define SLUICE_DOCTOR_CORES_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define CORES_GROUPS_MAX 8u

@@ -27,7 +27,6 @@
 #ifndef SLUICE_DOCTOR_H
 #define SLUICE_DOCTOR_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "config/config.h"

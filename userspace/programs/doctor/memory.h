@@ -9,7 +9,6 @@
 #ifndef SLUICE_DOCTOR_MEMORY_H
 #define SLUICE_DOCTOR_MEMORY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "config/config.h"

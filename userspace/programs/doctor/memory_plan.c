@@ -18,7 +18,7 @@
 #define PACKS_BYTES (40 * MIB)
 
 enum key { THREADS, TABLE, PIECES, UNPACKED, DEDUPE, BLOCKS, RECENT, QUEUE, RING, KEYS };
-_Static_assert(KEYS == MEMORY_KEYS, "the plan can list each key");
+static_assert(KEYS == MEMORY_KEYS, "the plan can list each key");
 
 #define KEY(member)                                                                                \
     {                                                                                              \

@@ -14,8 +14,8 @@
 #include "query/index/describe.h"
 #include "store/unpacked.h"
 
-_Static_assert(TIERS_ERROR_BYTES == BUCKET_WHY_BYTES && KEYRING_ERROR_BYTES == BUCKET_WHY_BYTES,
-               "sentences are passed on in place");
+static_assert(TIERS_ERROR_BYTES == BUCKET_WHY_BYTES && KEYRING_ERROR_BYTES == BUCKET_WHY_BYTES,
+              "sentences are passed on in place");
 
 static int open_other(struct archive_access *a, const struct locator *l, struct bucket **ret,
                       struct bucket_call *call)

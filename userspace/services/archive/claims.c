@@ -12,7 +12,7 @@
 #define VERSION 1u
 #define ASK_NS  NS_PER_S
 
-_Static_assert(sizeof(struct claims_file) == 48, "stored, and within one sector");
+static_assert(sizeof(struct claims_file) == 48, "stored, and within one sector");
 
 static const char *const file_name[CLUSTER_CLAIM_KINDS] = { "archive-claims", "table-claims" };
 

@@ -19,7 +19,7 @@
 #define HORIZON_S    (36500.0 * DAY_S)
 #define DISK_PER_LOG 3u /* bytes on the disk for a packed byte, with dedupe keys */
 
-_Static_assert((FORECAST_SAMPLES - 1) * COARSE_S >= DAYS * DAY_S, "the samples cover the days");
+static_assert((FORECAST_SAMPLES - 1) * COARSE_S >= DAYS * DAY_S, "the samples cover the days");
 
 static void add_sample(struct forecast_history *h, const struct forecast_sample *s, uint64_t step_s)
 {

@@ -10,7 +10,6 @@
 #define SLUICE_ARCHIVE_FORECAST_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define FORECAST_SAMPLES 1024u

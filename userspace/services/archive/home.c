@@ -24,9 +24,9 @@ struct home {
     struct home_run run;
 };
 
-_Static_assert(sizeof(struct home_file) == 296, "stored");
-_Static_assert(offsetof(struct home, run) == 312, "stored");
-_Static_assert(sizeof(struct home) == 336, "stored, and within one sector");
+static_assert(sizeof(struct home_file) == 296, "stored");
+static_assert(offsetof(struct home, run) == 312, "stored");
+static_assert(sizeof(struct home) == 336, "stored, and within one sector");
 
 static const char *const kind_name[HOME_KINDS] = { "archive", "table" };
 

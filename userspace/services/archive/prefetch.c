@@ -32,7 +32,7 @@ struct prefetch {
     uint64_t bytes;
     /* Twice the threads, so that one slow response does not leave them idle. */
     struct slot slot[2 * PREFETCH_THREADS_MAX];
-    _Alignas(max_align_t) char results[];
+    alignas(max_align_t) char results[];
 };
 
 static void *result_of(const struct prefetch *p, size_t item)

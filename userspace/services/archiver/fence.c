@@ -63,7 +63,7 @@ static bool is_alone(const struct archiver *a)
 
 static uint64_t claim_of(const struct catalog_head *h)
 {
-    _Static_assert(sizeof *h == 48 + CATALOG_DIGEST_BYTES, "its hash is stored");
+    static_assert(sizeof *h == 48 + CATALOG_DIGEST_BYTES, "its hash is stored");
 
     return claims_hash(h, sizeof *h);
 }

@@ -108,7 +108,7 @@ int64_t archiver_remove(struct archiver *a, struct catalog_object *o)
     if (e != 0)
         return e;
     notice_versions(a);
-    _Static_assert(CATALOG_PACK == 0 && CATALOG_GONE == CATALOG_FILES - 1, "the order of removal");
+    static_assert(CATALOG_PACK == 0 && CATALOG_GONE == CATALOG_FILES - 1, "the order of removal");
     for (enum catalog_file file = 0; e == 0 && file < CATALOG_FILES; file++) {
         assert(o->has[CATALOG_GONE]); /* A5 */
         /* Another node may have written its entry since the list. */

@@ -38,7 +38,7 @@ void appender_fini(struct appender *a)
 
 static int make_block(struct appender *a)
 {
-    struct block *b = aligned_alloc(_Alignof(struct block), sizeof *b);
+    struct block *b = aligned_alloc(alignof(struct block), sizeof *b);
 
     if (b == NULL || block_init(b, a->config->link_number) < 0) {
         free(b);

@@ -15,7 +15,7 @@
 #define HOUR_MS       3600000u
 #define KEY_BYTES_MAX 256u /* with its escapes, a key in JSON has to be within YAML's 1024 */
 
-_Static_assert(RULE_NAME_MAX + 1 == TARGET_RULE_BYTES, "rule.options");
+static_assert(RULE_NAME_MAX + 1 == TARGET_RULE_BYTES, "rule.options");
 
 const char *const rule_role_names[TARGET_ROLES] = { "target", "on_success", "on_failure" };
 

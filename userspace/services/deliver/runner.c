@@ -18,12 +18,12 @@
 
 #define KAFKA_SEATS 4u /* librdkafka has a thread and three descriptors for each broker */
 
-_Static_assert(RULE_CONCURRENCY_MAX <= 64, "a bit for each lane");
-_Static_assert(RULE_CONCURRENCY_MAX * sizeof(uint64_t) == sizeof((sluice_v1_RuleState *)0)->lanes,
-               "a place for each lane");
-_Static_assert(TARGET_ERROR_BYTES == sizeof((sluice_v1_RuleStep *)0)->error &&
-                   TARGET_ERROR_BYTES == sizeof((sluice_v1_RuleHealth *)0)->error,
-               "rule.options");
+static_assert(RULE_CONCURRENCY_MAX <= 64, "a bit for each lane");
+static_assert(RULE_CONCURRENCY_MAX * sizeof(uint64_t) == sizeof((sluice_v1_RuleState *)0)->lanes,
+              "a place for each lane");
+static_assert(TARGET_ERROR_BYTES == sizeof((sluice_v1_RuleStep *)0)->error &&
+                  TARGET_ERROR_BYTES == sizeof((sluice_v1_RuleHealth *)0)->error,
+              "rule.options");
 
 /* --- lanes and their threads ------------------------------------------------------------------ */
 

@@ -15,8 +15,8 @@
 #define ANSWER_NS  (800 * NS_PER_MS) /* a member that takes longer counts as down */
 #define REFRESH_NS (60 * NS_PER_S)   /* a result that changes nothing is written so often */
 
-_Static_assert(sizeof((sluice_v1_RuleFigures *)0)->latency == sizeof((struct latency *)0)->n,
-               "rule.options");
+static_assert(sizeof((sluice_v1_RuleFigures *)0)->latency == sizeof((struct latency *)0)->n,
+              "rule.options");
 
 struct watched {
     struct alarm alarm;

@@ -207,7 +207,7 @@ bool problems_have(const sluice_v1_ProblemList *list, enum problem_kind kind)
 
 bool problems_reach(const sluice_v1_ProblemList *list, sluice_v1_Problem_Severity severity)
 {
-    _Static_assert(INFO < WARNING && WARNING < CRITICAL, "a higher one is worse");
+    static_assert(INFO < WARNING && WARNING < CRITICAL, "a higher one is worse");
     for (pb_size_t i = 0; i < list->problems_count; i++) {
         if (list->problems[i].severity >= severity)
             return true;

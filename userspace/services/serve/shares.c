@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "store/state/groups.h"
 
-_Static_assert(sizeof "shares" + 3 * POSITIONS_SHARES_MAX <= SHARES_TEXT_BYTES, "any set fits");
+static_assert(sizeof "shares" + 3 * POSITIONS_SHARES_MAX <= SHARES_TEXT_BYTES, "any set fits");
 
 bool shares_next(struct shares *s, const sluice_v1_SubscriptionEntry *listing, size_t entries)
 {

@@ -28,8 +28,8 @@ enum {
 static const unsigned width[FIELDS] = { 1, 2, 7, 5, 7, 6, 9, 9, 8, 5 };
 static const char digits[] = "0123456789abcdefghijklmnopqrstuvwxyz";
 
-_Static_assert(ICEBERG_NOTE_BYTES > 59, "the sum of the widths");
-_Static_assert(ICEBERG_TYPE_BYTES >= SETTINGS_NAME_BYTES, "a user's own type fits");
+static_assert(ICEBERG_NOTE_BYTES > 59, "the sum of the widths");
+static_assert(ICEBERG_TYPE_BYTES >= SETTINGS_NAME_BYTES, "a user's own type fits");
 
 void data_type_name(char ret[ICEBERG_TYPE_BYTES], uint8_t type, type_name_fn names)
 {

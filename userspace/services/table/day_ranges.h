@@ -7,7 +7,6 @@
 #ifndef SLUICE_TABLE_DAY_RANGES_H
 #define SLUICE_TABLE_DAY_RANGES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define DAY_RANGES_MAX 8u

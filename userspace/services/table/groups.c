@@ -48,7 +48,7 @@ struct groups {
 };
 
 /* The owner's type_name_fn answers only in the owner's thread. */
-static _Thread_local const struct type_names *names_of_task;
+static thread_local const struct type_names *names_of_task;
 
 static const char *type_name(unsigned type)
 {

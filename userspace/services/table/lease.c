@@ -23,9 +23,9 @@
 #define ORIGIN_NS    (10 * NS_PER_S) /* between two looks at the indexes */
 #define UNWRITTEN_NS (15 * NS_PER_S) /* longer than a handover */
 
-_Static_assert(sluice_v1_TableStatus_size <= sizeof((sluice_v1_TableOffer *)0)->status.bytes,
-               "node.options");
-_Static_assert(2 * (RENEW_NS + ANSWER_NS) < TABLE_LEASE_NS, "a lease outlasts a lost answer");
+static_assert(sluice_v1_TableStatus_size <= sizeof((sluice_v1_TableOffer *)0)->status.bytes,
+              "node.options");
+static_assert(2 * (RENEW_NS + ANSWER_NS) < TABLE_LEASE_NS, "a lease outlasts a lost answer");
 
 /* T4. A node that lags may be about to give up its log for a later part of the leader's. */
 static void find_origin(struct lease *l, const struct cluster_status *node)

@@ -22,9 +22,9 @@
 #define TIES_MAX   (1u << 20)         /* 32 MiB of the cache */
 #define TIMEOUT_NS (60 * NS_PER_S)
 
-_Static_assert(KNOWN_SYMBOLS_MAX <= QUERY_NAMES_MAX &&
-                   KNOWN_SYMBOL_BYTES == sizeof(struct query_name),
-               "the symbols of a question fit into a query");
+static_assert(KNOWN_SYMBOLS_MAX <= QUERY_NAMES_MAX &&
+                  KNOWN_SYMBOL_BYTES == sizeof(struct query_name),
+              "the symbols of a question fit into a query");
 
 /* A stored event under one of its names: its id, or its id without the suffix. */
 struct stored_row {

@@ -368,7 +368,7 @@ bool trade_search_read(struct trade_search *s, const sluice_v1_TradesQuestion *q
     bool is_good =
         q->sources_count > 0 && (q->trades.size >= sizeof *s->trade) != (q->lease.size > 0);
 
-    _Static_assert(sizeof s->trade == sizeof q->trades.bytes, "a question fits");
+    static_assert(sizeof s->trade == sizeof q->trades.bytes, "a question fits");
     s->is_for_client = true;
     s->n = q->trades.size / sizeof *s->trade;
     memcpy(s->trade, q->trades.bytes, q->trades.size);

@@ -43,8 +43,8 @@ static _Atomic bool reads;
 static pthread_cond_t turned = PTHREAD_COND_INITIALIZER;
 static _Atomic uint64_t turns_asked, turns_done;
 
-_Static_assert(2 * sizeof(struct audit_note) + 400 < AUDIT_LINE_BYTES, "with every byte escaped");
-_Static_assert(JOINED_ROWS < AUDIT_MINUTE_LINES, "a whole table is given out in a minute");
+static_assert(2 * sizeof(struct audit_note) + 400 < AUDIT_LINE_BYTES, "with every byte escaped");
+static_assert(JOINED_ROWS < AUDIT_MINUTE_LINES, "a whole table is given out in a minute");
 
 void audit_notes_open(struct job *job, uint32_t node, uint64_t run)
 {
@@ -160,7 +160,7 @@ void audit_address(struct audit_note *n, const struct in6_addr *ip)
 {
     const bool v4 = IN6_IS_ADDR_V4MAPPED(ip);
 
-    _Static_assert(sizeof n->from >= INET6_ADDRSTRLEN, "any address");
+    static_assert(sizeof n->from >= INET6_ADDRSTRLEN, "any address");
     (void)inet_ntop(v4 ? AF_INET : AF_INET6, ip->s6_addr + (v4 ? 12 : 0), n->from, sizeof n->from);
 }
 

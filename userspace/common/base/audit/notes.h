@@ -13,7 +13,6 @@
 #define SLUICE_BASE_AUDIT_NOTES_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

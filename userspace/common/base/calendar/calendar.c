@@ -171,8 +171,8 @@ static uint32_t venue_slot(const struct calendar_set *set, uint64_t number)
 {
     uint32_t slot = (uint32_t)((number * 0x9e3779b97f4a7c15ull) >> 54);
 
-    _Static_assert(CALENDAR_SLOTS == 1u << (64 - 54), "the shift");
-    _Static_assert(CALENDAR_SET_MAX * CALENDAR_VENUES_MAX * 2 < CALENDAR_SLOTS, "slots stay free");
+    static_assert(CALENDAR_SLOTS == 1u << (64 - 54), "the shift");
+    static_assert(CALENDAR_SET_MAX * CALENDAR_VENUES_MAX * 2 < CALENDAR_SLOTS, "slots stay free");
     assert(number != 0 && set->n <= CALENDAR_SET_MAX);
     while (set->slot_venue[slot] != 0 && set->slot_venue[slot] != number)
         slot = (slot + 1) % CALENDAR_SLOTS;

@@ -27,7 +27,6 @@
 #ifndef SLUICE_BASE_CALENDAR_H
 #define SLUICE_BASE_CALENDAR_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

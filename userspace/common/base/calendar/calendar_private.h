@@ -8,7 +8,7 @@
 #include "base/date.h"
 
 enum { DAY_OPEN = 0, DAY_CLOSED = 1, DAY_EARLY = 2 };
-_Static_assert(DAY_EARLY + CALENDAR_RULES_MAX <= 256, "calendar.day is a byte");
+static_assert(DAY_EARLY + CALENDAR_RULES_MAX <= 256, "calendar.day is a byte");
 
 /* Parses a rule for days into ret, its text included. */
 int calendar_rule_parse(struct calendar_rule *ret, const char *text,

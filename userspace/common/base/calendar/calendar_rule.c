@@ -165,7 +165,7 @@ int calendar_rule_parse(struct calendar_rule *ret, const char *text,
             word[n++] = w;
     }
     if (!fits || n == WORDS_MAX || !parse_words(&r, word, n)) {
-        _Static_assert(CALENDAR_ERROR_BYTES > 60 + 100, "the whole sentence fits");
+        static_assert(CALENDAR_ERROR_BYTES > 60 + 100, "the whole sentence fits");
         snprintf(error, CALENDAR_ERROR_BYTES,
                  "\"%.60s\" is not a rule for a day like 2026-04-03, 12-25, easter-2 or third "
                  "monday january",

@@ -56,8 +56,8 @@ static const char *const venues[] = {
 /* clang-format on */
 
 #define N(list) (sizeof(list) / sizeof *(list))
-_Static_assert(N(venues) <= CALENDAR_VENUES_MAX, "fits");
-_Static_assert(N(holidays) + N(early_closes) <= CALENDAR_RULES_MAX, "fits");
+static_assert(N(venues) <= CALENDAR_VENUES_MAX, "fits");
+static_assert(N(holidays) + N(early_closes) <= CALENDAR_RULES_MAX, "fits");
 
 int calendar_us_build(struct calendar_set *set)
 {

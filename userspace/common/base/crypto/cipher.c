@@ -17,7 +17,7 @@ static void derive(struct cipher *c, struct keyring_key *master, const uint8_t s
 {
     uint8_t both[crypto_auth_hmacsha512_BYTES];
 
-    _Static_assert(sizeof master->secret == crypto_auth_hmacsha512_KEYBYTES, "HMAC's key");
+    static_assert(sizeof master->secret == crypto_auth_hmacsha512_KEYBYTES, "HMAC's key");
     crypto_auth_hmacsha512(both, salt, 32, master->secret);
     memcpy(c->secret, both, sizeof c->secret);
     memcpy(ret_check, both + sizeof c->secret, 32);

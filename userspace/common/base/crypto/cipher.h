@@ -21,7 +21,7 @@ struct cipher_key {
     uint8_t salt[32];
     uint8_t check[32];
 };
-_Static_assert(sizeof(struct cipher_key) == 96, "stored");
+static_assert(sizeof(struct cipher_key) == 96, "stored");
 
 struct cipher {
     uint8_t secret[32];

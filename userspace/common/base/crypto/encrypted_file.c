@@ -19,12 +19,12 @@
 #define STORED_BYTES (CHUNK_BYTES + CIPHER_TAG_BYTES)
 
 struct header {
-    char magic[8];
+    __attribute__((nonstring)) char magic[8];
     uint32_t version;
     uint32_t crc; /* of the key */
     struct cipher_key key;
 };
-_Static_assert(sizeof(struct header) == 112, "stored");
+static_assert(sizeof(struct header) == 112, "stored");
 
 bool encrypted_file_is(const void *begin, size_t bytes)
 {

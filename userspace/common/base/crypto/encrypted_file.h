@@ -16,8 +16,6 @@
 #ifndef SLUICE_BASE_CRYPTO_ENCRYPTED_FILE_H
 #define SLUICE_BASE_CRYPTO_ENCRYPTED_FILE_H
 
-#include <stdbool.h>
-
 #include "base/output/byte_range.h"
 #include "base/crypto/keyring.h"
 

@@ -16,7 +16,6 @@
 #ifndef SLUICE_BASE_CRYPTO_KEYRING_H
 #define SLUICE_BASE_CRYPTO_KEYRING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -95,7 +95,7 @@ WITH_AVX512 static inline __m128i pair_of(__m128i e, __m128i a) { return _mm_ble
 
 WITH_AVX512 static struct state take_chunks_avx512(struct state s, const uint8_t *at, size_t chunks)
 {
-    _Alignas(32) uint32_t schedule[64][SHA256_SCHEDULE_CHUNKS];
+    alignas(32) uint32_t schedule[64][SHA256_SCHEDULE_CHUNKS];
     __m128i ea = _mm_shuffle_epi32(s.abef, 0x0d), fb = _mm_shuffle_epi32(s.abef, 0x08);
     __m128i gc = _mm_shuffle_epi32(s.cdgh, 0x0d), hd = _mm_shuffle_epi32(s.cdgh, 0x08);
 

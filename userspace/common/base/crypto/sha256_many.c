@@ -46,15 +46,15 @@ static const uint32_t initial[8] = { 0x6a09e667, 0xbb67ae85, 0x3c6ef372, 0xa54ff
                                      0x510e527f, 0x9b05688c, 0x1f83d9ab, 0x5be0cd19 };
 
 struct lanes {
-    _Alignas(CHUNK_BYTES) uint32_t state[LANES][8];
+    alignas(CHUNK_BYTES) uint32_t state[LANES][8];
     uint8_t padded[LANES][LANE_BYTES + CHUNK_BYTES];
     const uint8_t *at[LANES], *end[LANES];
     uint8_t *digest[LANES];
     unsigned busy; /* a bit for each lane; the others compute what nobody uses */
 };
 
-_Static_assert(LANES == 8, "the states are transposed as a square");
-_Static_assert(LANE_BYTES % CHUNK_BYTES == 0, "the longest text has room for its padding");
+static_assert(LANES == 8, "the states are transposed as a square");
+static_assert(LANE_BYTES % CHUNK_BYTES == 0, "the longest text has room for its padding");
 
 static unsigned codes = 1u << SHA256_PLAIN;
 
@@ -252,7 +252,7 @@ WITH_MASKS static void hash_group(const struct sha256_text *t, uint8_t *ret)
         _mm256_storeu_si256((void *)(ret + i * SHA256_BYTES), swap_words((__m256i)state[i]));
 }
 
-_Static_assert(SHA256_SCHEDULE_CHUNKS == LANES, "each chunk has a lane");
+static_assert(SHA256_SCHEDULE_CHUNKS == LANES, "each chunk has a lane");
 
 __attribute__((target("avx512vl"))) void sha256_schedule(const uint8_t *at, size_t chunks,
                                                          uint32_t ret[64][SHA256_SCHEDULE_CHUNKS])

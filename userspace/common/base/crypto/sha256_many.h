@@ -6,8 +6,6 @@
 #ifndef SLUICE_BASE_CRYPTO_SHA256_MANY_H
 #define SLUICE_BASE_CRYPTO_SHA256_MANY_H
 
-#include <stdbool.h>
-
 #include "base/hash.h"
 
 /* The later ones are preferred. The last stands for the SHA instructions of x86 or of arm64. */

@@ -20,7 +20,7 @@ static struct budget_config config;
 static _Atomic uint64_t limit_bytes; /* the current one; `config` has that of the start */
 static _Atomic uint64_t measured_bytes, measure_ns, trim_ns, short_ns, refusals[BUDGET_USERS];
 static _Atomic bool has_shortage;
-static _Thread_local const struct reservation *entered;
+static thread_local const struct reservation *entered;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;

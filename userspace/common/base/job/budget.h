@@ -11,7 +11,6 @@
 #define SLUICE_BASE_JOB_BUDGET_H
 
 #include <errno.h>
-#include <stdbool.h>
 
 #include "base/clock.h"
 

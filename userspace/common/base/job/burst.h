@@ -8,8 +8,6 @@
 #ifndef SLUICE_BASE_JOB_BURST_H
 #define SLUICE_BASE_JOB_BURST_H
 
-#include <stdbool.h>
-
 #include "base/clock.h"
 
 #define BURST_BYTES_PER_S     (8u << 20)

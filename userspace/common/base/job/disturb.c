@@ -21,8 +21,8 @@ static bool has_seed;
 static uint64_t seed;
 
 /* Each job has a thread of its own. */
-static _Thread_local int step_lock = -1;
-static _Thread_local uint64_t draws;
+static thread_local int step_lock = -1;
+static thread_local uint64_t draws;
 
 /* Folds a number into a hash, with the output function of SplitMix64. */
 static uint64_t mix(uint64_t hash, uint64_t n)

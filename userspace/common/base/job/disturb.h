@@ -24,7 +24,6 @@
 #ifndef SLUICE_BASE_JOB_DISTURB_H
 #define SLUICE_BASE_JOB_DISTURB_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Reads the environment, and reports what it switches on. Returns 0, or a negative errno if the

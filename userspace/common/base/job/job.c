@@ -24,22 +24,22 @@
 #define CIRCLE_STEPS 8u               /* so many good steps in a row are more than little */
 #define REPORT_NS    (600 * NS_PER_S) /* between two warnings about one failure */
 
-_Static_assert(JOB_ON_RANGES == 1 << (EVENTS - 1), "each event has a counter");
+static_assert(JOB_ON_RANGES == 1 << (EVENTS - 1), "each event has a counter");
 
 /* `armed` has the events that a step may have missed, so only the first one of each is counted. */
-static _Alignas(64) _Atomic unsigned armed;
-static _Alignas(64) _Atomic uint32_t bell, told[EVENTS];
+static alignas(64) _Atomic unsigned armed;
+static alignas(64) _Atomic uint32_t bell, told[EVENTS];
 
 static pthread_mutex_t list_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct job *list;
 static unsigned started;
 static const struct job_gate *gate;
 
-static _Alignas(64) _Atomic uint64_t given_bytes, signed_index;
-static _Alignas(64) _Atomic uint64_t pause_until_ns;
+static alignas(64) _Atomic uint64_t given_bytes, signed_index;
+static alignas(64) _Atomic uint64_t pause_until_ns;
 static _Atomic uint32_t pausing_bits; /* of the jobs that have ever paused */
 static _Atomic bool is_demanded;
-static _Thread_local struct job *own_job; /* NULL on other threads, and in the simulator */
+static thread_local struct job *own_job; /* NULL on other threads, and in the simulator */
 
 static void run(struct job *j);
 

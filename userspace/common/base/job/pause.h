@@ -7,7 +7,6 @@
 #ifndef SLUICE_BASE_JOB_PAUSE_H
 #define SLUICE_BASE_JOB_PAUSE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define JOBS_BACKLOG_UNKNOWN UINT64_MAX

@@ -19,7 +19,7 @@ static struct pool_queue *list;
 static struct thread helper[POOL_THREADS_MAX - 1];
 static unsigned helpers;
 static bool stops;
-static _Thread_local bool works_alone;
+static thread_local bool works_alone;
 static bool (*simulated)(void);
 
 /* With the lock. The queue goes to the end of the list, or leaves it. */

@@ -7,7 +7,6 @@
 #include "base/json/json_check.h"
 
 #include <assert.h>
-#include <stdbool.h>
 #include <sys/random.h>
 
 #include "base/json/json_scan.h"
@@ -142,7 +141,7 @@ static bool entries_check(struct check *c, unsigned depth, char closing)
 {
     const uint16_t object = (uint16_t)(c->at - c->text);
 
-    _Static_assert(JSON_CHECK_DEPTH_MAX == 48, "the sentence says so");
+    static_assert(JSON_CHECK_DEPTH_MAX == 48, "the sentence says so");
     assert(c->at - c->text <= UINT16_MAX);
     if (depth == JSON_CHECK_DEPTH_MAX)
         return fail(c, "objects and lists are nested more than 48 deep");

@@ -15,7 +15,6 @@
 #define SLUICE_BASE_JSON_JSON_MAKE_H
 
 #include <jansson.h>
-#include <stdbool.h>
 
 struct json_row {
     const char *name; /* NULL ends the rows */
@@ -41,7 +40,7 @@ struct json_row {
     ({                                                                                             \
         json_t *each##_list = json_array();                                                        \
                                                                                                    \
-        for (__typeof__(&field[0]) each = field; each < field + field##_count; each++)             \
+        for (typeof(&field[0]) each = field; each < field + field##_count; each++)                 \
             json_array_append_new(each##_list, JSON_VALUE(value));                                 \
         each##_list;                                                                               \
     })

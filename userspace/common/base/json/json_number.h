@@ -6,7 +6,6 @@
 #ifndef SLUICE_BASE_JSON_JSON_NUMBER_H
 #define SLUICE_BASE_JSON_JSON_NUMBER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
 #ifndef SLUICE_BASE_JSON_JSON_SCAN_H
 #define SLUICE_BASE_JSON_JSON_SCAN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
 #ifndef SLUICE_BASE_JSON_JSON_SPAN_H
 #define SLUICE_BASE_JSON_JSON_SPAN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

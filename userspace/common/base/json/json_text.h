@@ -6,7 +6,6 @@
 #ifndef SLUICE_BASE_JSON_JSON_TEXT_H
 #define SLUICE_BASE_JSON_JSON_TEXT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

@@ -6,7 +6,6 @@
  */
 #include "base/json/json_times.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

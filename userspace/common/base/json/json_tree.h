@@ -15,7 +15,6 @@
 #ifndef SLUICE_BASE_JSON_JSON_TREE_H
 #define SLUICE_BASE_JSON_JSON_TREE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

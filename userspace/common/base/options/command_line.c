@@ -56,7 +56,7 @@ static int refuse(struct command_words *w, const struct flag *f, const char *val
 
 static void store(void *member, size_t bytes, uint64_t n)
 {
-    _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the low bytes come first");
+    static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the low bytes come first");
     assert(bytes == sizeof n || (bytes < sizeof n && n >> 8 * bytes == 0));
     memcpy(member, &n, bytes);
 }

@@ -18,7 +18,6 @@
 #ifndef SLUICE_BASE_OPTIONS_COMMAND_LINE_H
 #define SLUICE_BASE_OPTIONS_COMMAND_LINE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
 #ifndef SLUICE_BASE_OUTPUT_BUFFER_H
 #define SLUICE_BASE_OUTPUT_BUFFER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 #ifndef SLUICE_BASE_FORMULA_GUARD_H
 #define SLUICE_BASE_FORMULA_GUARD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
 

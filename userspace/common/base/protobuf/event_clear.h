@@ -24,10 +24,10 @@ static inline void event_clear(sluice_v1_Event *e)
 {
     sluice_v1_OrderBook *book = &e->detail.orderbook;
 
-    _Static_assert(sizeof(sluice_v1_Trade) >= sizeof(sluice_v1_Quote) &&
-                       sizeof(sluice_v1_Trade) >= sizeof(sluice_v1_Bar) &&
-                       sizeof(sluice_v1_Trade) >= offsetof(sluice_v1_Custom, body.bytes),
-                   "a trade covers them");
+    static_assert(sizeof(sluice_v1_Trade) >= sizeof(sluice_v1_Quote) &&
+                      sizeof(sluice_v1_Trade) >= sizeof(sluice_v1_Bar) &&
+                      sizeof(sluice_v1_Trade) >= offsetof(sluice_v1_Custom, body.bytes),
+                  "a trade covers them");
     event_bytes_clear(e, offsetof(sluice_v1_Event, detail) + sizeof e->detail.trade);
     book->asks_count = 0;
     event_bytes_clear((char *)book + offsetof(sluice_v1_OrderBook, price_scale),

@@ -115,9 +115,9 @@ enum event_kind {
 
 /* Numbers are all the same if they have all their bits in common. */
 #define EVENT_ROW_CHECK(X, ID, turn, name, suffix, json, KIND, t, q, o, b, c, ...)                 \
-    _Static_assert((0 EVENT_SIZES(|, name##suffix, t, q, o, b, c)) ==                              \
-                       (~0u EVENT_SIZES(&, name##suffix, t, q, o, b, c)),                          \
-                   #name " has one limit in all messages");
+    static_assert((0 EVENT_SIZES(|, name##suffix, t, q, o, b, c)) ==                               \
+                      (~0u EVENT_SIZES(&, name##suffix, t, q, o, b, c)),                           \
+                  #name " has one limit in all messages");
 EVENT_DETAIL_ROWS(EVENT_ROW_CHECK, )
 
 /* Its preprocessor expands nested pastes wrongly, and it would then skip the whole file. */

@@ -10,7 +10,6 @@
 #ifndef SLUICE_BASE_PROTOBUF_EVENT_EXTRA_H
 #define SLUICE_BASE_PROTOBUF_EVENT_EXTRA_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

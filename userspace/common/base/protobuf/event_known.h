@@ -9,7 +9,6 @@
 #ifndef SLUICE_BASE_PROTOBUF_EVENT_KNOWN_H
 #define SLUICE_BASE_PROTOBUF_EVENT_KNOWN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

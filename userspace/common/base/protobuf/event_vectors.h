@@ -9,7 +9,6 @@
 #ifndef SLUICE_BASE_PROTOBUF_EVENT_VECTORS_H
 #define SLUICE_BASE_PROTOBUF_EVENT_VECTORS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A set of fields has a bit for each number below 16, of Event and of whichever detail it has. The

@@ -7,7 +7,6 @@
 #ifndef SLUICE_BASE_PROTOBUF_SHORT_TEXT_H
 #define SLUICE_BASE_PROTOBUF_SHORT_TEXT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

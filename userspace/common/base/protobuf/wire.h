@@ -12,7 +12,6 @@
 #define SLUICE_BASE_PROTOBUF_WIRE_H
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -89,7 +88,7 @@ static inline bool wire_fixed64(struct wire *w, uint64_t *ret)
 {
     if (wire_left(w) < 8)
         return false;
-    _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "protobuf's fixed64 is memcpy()");
+    static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "protobuf's fixed64 is memcpy()");
     memcpy(ret, w->at, 8);
     w->at += 8;
     return true;

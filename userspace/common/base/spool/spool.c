@@ -31,7 +31,7 @@ struct seal {
     uint32_t is_doubtful, crc;
 };
 
-_Static_assert(sizeof(struct spool_mark) == 40 && sizeof(struct seal) == 16, "are stored");
+static_assert(sizeof(struct spool_mark) == 40 && sizeof(struct seal) == 16, "are stored");
 
 struct segment {
     uint64_t start, end;

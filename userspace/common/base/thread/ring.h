@@ -11,7 +11,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -19,11 +18,11 @@
 #define RING_CACHE_LINE 64
 
 struct ring {
-    _Alignas(RING_CACHE_LINE) _Atomic uint64_t head; /* consumer's: next to take */
-    uint64_t tail_seen;                              /* consumer's copy of tail */
-    _Alignas(RING_CACHE_LINE) _Atomic uint64_t tail; /* producer's: next to fill */
-    uint64_t head_seen;                              /* producer's copy of head */
-    _Alignas(RING_CACHE_LINE) uint64_t mask;
+    alignas(RING_CACHE_LINE) _Atomic uint64_t head; /* consumer's: next to take */
+    uint64_t tail_seen;                             /* consumer's copy of tail */
+    alignas(RING_CACHE_LINE) _Atomic uint64_t tail; /* producer's: next to fill */
+    uint64_t head_seen;                             /* producer's copy of head */
+    alignas(RING_CACHE_LINE) uint64_t mask;
     void **slot;
 };
 

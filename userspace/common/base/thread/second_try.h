@@ -8,7 +8,6 @@
 #define SLUICE_BASE_THREAD_SECOND_TRY_H
 
 #include <poll.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #define SECOND_TRY_ATTEMPTS 3u

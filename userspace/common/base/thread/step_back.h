@@ -5,7 +5,6 @@
 #define SLUICE_BASE_THREAD_STEP_BACK_H
 
 #include <sched.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -27,7 +26,7 @@ struct scheduling {
     uint32_t priority;
     uint64_t slice_ns, deadline_ns, period_ns;
 };
-_Static_assert(sizeof(struct scheduling) == 48, "SCHED_ATTR_SIZE_VER0");
+static_assert(sizeof(struct scheduling) == 48, "SCHED_ATTR_SIZE_VER0");
 
 /* Does this release of Linux end a long slice early when a thread with a short one waits? Older
  * ones ignore the length, or may let that thread wait for the whole slice. */

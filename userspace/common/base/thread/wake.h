@@ -10,13 +10,12 @@
 
 #include <errno.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 struct wake {
-    _Alignas(64) _Atomic bool asleep;
+    alignas(64) _Atomic bool asleep;
     int fd; /* -1 until wake_open() */
 };
 

@@ -7,7 +7,6 @@
 #ifndef SLUICE_BASE_TIME_TIME_LEFT_H
 #define SLUICE_BASE_TIME_TIME_LEFT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define TIME_LEFT_TEXT_BYTES 64u

@@ -14,7 +14,6 @@
 #ifndef SLUICE_BASE_TIME_WHEN_H
 #define SLUICE_BASE_TIME_WHEN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/time/zone.h"

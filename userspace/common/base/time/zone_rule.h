@@ -6,7 +6,6 @@
 #ifndef SLUICE_BASE_TIME_ZONE_RULE_H
 #define SLUICE_BASE_TIME_ZONE_RULE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/time/zone.h"

@@ -5,7 +5,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
@@ -311,9 +310,9 @@ static const struct settings_family families[] = {
     { .prefix = "shadow", .set = settings_set_shadow },
 };
 #define FAMILIES_N (sizeof families / sizeof *families)
-_Static_assert(BUILT_IN_N - 1 < SETTINGS_CUSTOM_MIN, "user types begin above the built-in ones");
-_Static_assert(BUILT_IN_N + SETTINGS_TYPES - SETTINGS_CUSTOM_MIN == SETTINGS_TYPES_SET,
-               "the types that can be set");
+static_assert(BUILT_IN_N - 1 < SETTINGS_CUSTOM_MIN, "user types begin above the built-in ones");
+static_assert(BUILT_IN_N + SETTINGS_TYPES - SETTINGS_CUSTOM_MIN == SETTINGS_TYPES_SET,
+              "the types that can be set");
 
 void settings_init(struct settings *s)
 {

@@ -80,7 +80,6 @@
 #ifndef SLUICE_CONFIG_SETTINGS_SETTINGS_H
 #define SLUICE_CONFIG_SETTINGS_SETTINGS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -170,16 +169,16 @@ struct settings {
     struct settings_policy policy;
     struct settings_overlay shadow;
 };
-_Static_assert(sizeof(struct settings_admit) == 12 && sizeof(struct settings_source) == 20 &&
-                   sizeof(struct settings_policy) ==
-                       SETTINGS_TYPES * 12 + 20 + SETTINGS_SOURCES_MAX * 20 &&
-                   sizeof(struct settings_overlay) ==
-                       2 * SETTINGS_TYPES + SETTINGS_LIMITS + sizeof(struct settings_policy) &&
-                   sizeof(struct settings) ==
-                       SETTINGS_TYPES * (4 + SETTINGS_NAME_BYTES) + 92 + 2 * SETTINGS_VALUE_BYTES +
-                           sizeof(struct settings_envelope) + sizeof(struct settings_policy) +
-                           sizeof(struct settings_overlay),
-               "no padding: compared as bytes");
+static_assert(sizeof(struct settings_admit) == 12 && sizeof(struct settings_source) == 20 &&
+                  sizeof(struct settings_policy) ==
+                      SETTINGS_TYPES * 12 + 20 + SETTINGS_SOURCES_MAX * 20 &&
+                  sizeof(struct settings_overlay) ==
+                      2 * SETTINGS_TYPES + SETTINGS_LIMITS + sizeof(struct settings_policy) &&
+                  sizeof(struct settings) ==
+                      SETTINGS_TYPES * (4 + SETTINGS_NAME_BYTES) + 92 + 2 * SETTINGS_VALUE_BYTES +
+                          sizeof(struct settings_envelope) + sizeof(struct settings_policy) +
+                          sizeof(struct settings_overlay),
+              "no padding: compared as bytes");
 
 void settings_init(struct settings *s);
 

@@ -16,9 +16,9 @@
 
 /* The limits are one row of numbers, counted from this one. */
 #define LIMIT_OFFSET(i) (offsetof(struct settings_policy, source_per_s) + (i) * sizeof(uint32_t))
-_Static_assert(LIMIT_OFFSET(3) == offsetof(struct settings_policy, syn_burst) &&
-                   LIMIT_OFFSET(SETTINGS_LIMITS) == offsetof(struct settings_policy, sources),
-               "the limits are one row of numbers");
+static_assert(LIMIT_OFFSET(3) == offsetof(struct settings_policy, syn_burst) &&
+                  LIMIT_OFFSET(SETTINGS_LIMITS) == offsetof(struct settings_policy, sources),
+              "the limits are one row of numbers");
 
 /* Where a change goes to, or a listing comes from. */
 static struct settings_policy *target(struct settings *s, bool shadow)

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-_Static_assert(SETTINGS_DAYS_MAX < UINT16_MAX, "stored as one more, since 0 is: not set");
+static_assert(SETTINGS_DAYS_MAX < UINT16_MAX, "stored as one more, since 0 is: not set");
 
 int settings_set_days(struct settings *s, const struct settings_family *f,
                       const struct settings_change *c)

@@ -12,7 +12,7 @@
 #define MAPPED_BITS   96u /* of the prefix that makes an IPv4 address a mapped one */
 #define IP_BYTES      40u /* 8 groups of 4; decimal ones come behind zeros, which are not written */
 #define NETWORK_BYTES (IP_BYTES + sizeof "/128" - 1)
-_Static_assert(sizeof "shadow.source." - 1 + NETWORK_BYTES <= SETTINGS_KEY_BYTES, "every key fits");
+static_assert(sizeof "shadow.source." - 1 + NETWORK_BYTES <= SETTINGS_KEY_BYTES, "every key fits");
 
 /* --- their text --------------------------------------------------------------------------------
  */
@@ -88,7 +88,7 @@ static int compare(const struct settings_source *a, const struct settings_source
 {
     return memcmp(a, b, offsetof(struct settings_source, verdict)); /* ip, then bits */
 }
-_Static_assert(offsetof(struct settings_source, verdict) == 17, "compared as bytes");
+static_assert(offsetof(struct settings_source, verdict) == 17, "compared as bytes");
 
 /* Where x is, or would be. */
 static bool find(const struct settings_policy *p, const struct settings_source *x, uint32_t *ret_at)

@@ -31,7 +31,7 @@ static const struct {
     { CSV_NOTICE_GUARD, "text-guarded" },
 };
 
-_Static_assert(sizeof codes + sizeof OPENING <= CSV_NOTICE_JSON_BYTES, "all codes fit");
+static_assert(sizeof codes + sizeof OPENING <= CSV_NOTICE_JSON_BYTES, "all codes fit");
 
 size_t csv_notice_json_put(char *to, size_t bytes_max, unsigned notices)
 {

@@ -123,9 +123,9 @@ static unsigned word_find(const char *text, size_t bytes, const char *first, con
     return word[bytes] != '\0' ? 0 : word == first ? 1 : 2;
 }
 
-_Static_assert(sluice_v1_EventType_TRADE == 1 && sluice_v1_EventType_QUOTE == 2 &&
-                   sluice_v1_Side_BUY == 1 && sluice_v1_Side_SELL == 2,
-               "as word_find() returns them");
+static_assert(sluice_v1_EventType_TRADE == 1 && sluice_v1_EventType_QUOTE == 2 &&
+                  sluice_v1_Side_BUY == 1 && sluice_v1_Side_SELL == 2,
+              "as word_find() returns them");
 
 static bool field_take(const struct csv_values *v, struct form *f, const struct csv_column *c,
                        const struct form_field *field, void *at, const char *text, size_t bytes)

@@ -22,7 +22,6 @@
 #ifndef SLUICE_IMPORT_CSV_CSV_ROW_H
 #define SLUICE_IMPORT_CSV_CSV_ROW_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "import/lines.h"

@@ -347,7 +347,7 @@ static const char *zone_name_renew(const char *name)
  * thread remembers the last offset, so that it need not open the zone for every row. */
 static int zone_name_read(struct clock c, int64_t local_s, int *ret_s)
 {
-    static _Thread_local struct {
+    static thread_local struct {
         char name[64];
         struct zone_span span;
     } last;

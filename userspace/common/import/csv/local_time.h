@@ -20,7 +20,6 @@
 #ifndef SLUICE_IMPORT_CSV_LOCAL_TIME_H
 #define SLUICE_IMPORT_CSV_LOCAL_TIME_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/text.h"

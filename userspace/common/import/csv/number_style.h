@@ -9,7 +9,6 @@
 #ifndef SLUICE_IMPORT_CSV_NUMBER_STYLE_H
 #define SLUICE_IMPORT_CSV_NUMBER_STYLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define NUMBER_BYTES_MAX 128u

@@ -10,7 +10,6 @@
 #ifndef SLUICE_IMPORT_CSV_TABLE_OPTIONS_H
 #define SLUICE_IMPORT_CSV_TABLE_OPTIONS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "import/csv/local_time.h"

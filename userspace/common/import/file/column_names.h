@@ -8,8 +8,6 @@
 #ifndef SLUICE_IMPORT_FILE_COLUMN_NAMES_H
 #define SLUICE_IMPORT_FILE_COLUMN_NAMES_H
 
-#include <stdbool.h>
-
 /* Returns 0 unless the name usually means this field. Of two columns for one field, that with the
  * lower rank is the likelier one. */
 unsigned column_name_rank(const char *name, const char *field);

@@ -3,7 +3,6 @@
  */
 #include "import/file/foreign.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

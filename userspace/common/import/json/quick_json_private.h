@@ -48,7 +48,7 @@ enum member {
     INGESTION_ID, /* from here on, json_event_added() */
     ALL_MEMBERS = INGESTION_ID + 10,
 };
-_Static_assert(ALL_MEMBERS < 64, "seen has 64 bits");
+static_assert(ALL_MEMBERS < 64, "seen has 64 bits");
 
 enum place { TOP = 1, FLAT = 2, NESTED = 4, LEVEL = 8 };
 

@@ -194,7 +194,7 @@ static uint64_t cases_off_path_find(const struct mapping *m, const char *path)
 {
     uint64_t cases = 0;
 
-    _Static_assert(MAPPING_CASES_MAX <= 64, "each case has a bit");
+    static_assert(MAPPING_CASES_MAX <= 64, "each case has a bit");
     for (uint32_t i = 0; i < m->cases; i++) {
         if (m->kase[i].path.at != NULL && !path_fits(m->kase[i].path, path))
             cases |= UINT64_C(1) << i;

@@ -376,10 +376,10 @@ int mapper_book_join(struct mapper *x)
     struct draft *d = x->draft;
     char *at = x->held_texts;
 
-    _Static_assert(COUNT(texts) * 128 +
-                           ATTRIBUTES_MAX * ROOM(sluice_v1_Event_AttributesEntry, value) <=
-                       sizeof x->held_texts,
-                   "all texts of a book fit");
+    static_assert(COUNT(texts) * 128 +
+                          ATTRIBUTES_MAX * ROOM(sluice_v1_Event_AttributesEntry, value) <=
+                      sizeof x->held_texts,
+                  "all texts of a book fit");
     if (x->holds && x->held->key == d->key) {
         x->held->may_not_fit |= d->may_not_fit;
         x->held->is_rounded |= d->is_rounded;

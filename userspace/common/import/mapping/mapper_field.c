@@ -69,7 +69,7 @@ static int volume_get(struct mapper *x, const struct json_node *root, const stru
     const struct json_node *n[2] = { NULL };
     double v[2] = { 0 };
 
-    _Static_assert(VOLUME > LOW && VOLUME > HIGH, "fields are read in this order");
+    static_assert(VOLUME > LOW && VOLUME > HIGH, "fields are read in this order");
     style = style.mark == '.' && x->context->numbers != NULL ? *x->context->numbers : style;
     for (unsigned i = 0; i < 2; i++) {
         if (mapper_try(x, root, i == 0 ? f->parts : f->worth, &n[i]) != NULL &&

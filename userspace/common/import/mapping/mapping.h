@@ -10,7 +10,6 @@
 #ifndef SLUICE_IMPORT_MAPPING_MAPPING_H
 #define SLUICE_IMPORT_MAPPING_MAPPING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "config/yaml.h"

@@ -461,7 +461,7 @@ static int case_add(struct compiler *c, const struct yaml_node *n, struct mappin
 {
     unsigned attributes = 0, i;
 
-    _Static_assert(MEMBERS + ATTRIBUTES_MAX <= MAPPING_CASE_FIELDS_MAX, "each field has room");
+    static_assert(MEMBERS + ATTRIBUTES_MAX <= MAPPING_CASE_FIELDS_MAX, "each field has room");
     for (i = 0; i < k->fields && by_member(&k->field[i], &f) != 0; i++)
         attributes += k->field[i]->member == ATTRIBUTES;
     if (f->member == ATTRIBUTES && (attributes == ATTRIBUTES_MAX || f->name[0] == '\0' ||
@@ -548,7 +548,7 @@ static uint64_t rival_bits_of(const struct mapping *m, const struct mapping_fiel
 
 static void doubted_fields_find(struct mapping_case *k)
 {
-    _Static_assert(MAPPING_CASE_FIELDS_MAX <= 64, "each field has a bit");
+    static_assert(MAPPING_CASE_FIELDS_MAX <= 64, "each field has a bit");
     for (uint32_t i = 0; i < k->fields; i++) {
         const struct mapping_field *f = k->field[i];
         const bool may_be_date = f->member == TIMESTAMP && f->from.at != NULL &&

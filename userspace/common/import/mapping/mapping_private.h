@@ -117,8 +117,8 @@ static inline bool mapping_field_is_required(const struct mapping_field *f, uint
                             BIT(LENGTH) | ((seen & BIT(CANCELS)) == 0 ? BIT(PRICE) : 0);
     const uint64_t sized = BIT(PRICE) | BIT(BID_PRICE) | BIT(ASK_PRICE);
 
-    _Static_assert(SIZE == PRICE + 1 && BID_SIZE == BID_PRICE + 1 && ASK_SIZE == ASK_PRICE + 1,
-                   "each size follows its price");
+    static_assert(SIZE == PRICE + 1 && BID_SIZE == BID_PRICE + 1 && ASK_SIZE == ASK_PRICE + 1,
+                  "each size follows its price");
     return !f->optional && !f->arrival && (BIT(f->member) & (always | (seen & sized) << 1)) != 0;
 }
 

@@ -17,7 +17,7 @@
 #include "net/auth/jwks.h"
 #include "net/auth/tokens.h"
 
-_Static_assert(AUTH_ERROR_BYTES >= 256 + IDENTITIES_ERROR_BYTES, "a file and what is wrong fit");
+static_assert(AUTH_ERROR_BYTES >= 256 + IDENTITIES_ERROR_BYTES, "a file and what is wrong fit");
 
 /* --- one kind of file each ------------------------------------------------------------------- */
 

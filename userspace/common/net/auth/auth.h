@@ -37,7 +37,6 @@
 #define SLUICE_NET_AUTH_AUTH_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -27,10 +27,10 @@ struct grants_file {
     uint64_t changes, held;
     uint64_t word[];
 };
-_Static_assert(sizeof(struct grants_file) == 32 && sizeof(struct grant_change) == 16, "stored");
-_Static_assert(TOKENS_BYTES_MAX / 2 * sizeof(uint64_t) <= FILE_BYTES_MAX / 2, "all grants fit");
-_Static_assert(TOKENS_BYTES_MAX <= COUNT_MASK && ROLE_ANY >> COUNT_SHIFT == 0,
-               "a count has no role");
+static_assert(sizeof(struct grants_file) == 32 && sizeof(struct grant_change) == 16, "stored");
+static_assert(TOKENS_BYTES_MAX / 2 * sizeof(uint64_t) <= FILE_BYTES_MAX / 2, "all grants fit");
+static_assert(TOKENS_BYTES_MAX <= COUNT_MASK && ROLE_ANY >> COUNT_SHIFT == 0,
+              "a count has no role");
 
 static uint64_t holder_of(const void *data, size_t bytes, uint64_t seed)
 {

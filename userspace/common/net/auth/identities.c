@@ -16,8 +16,8 @@
 #include "config/quantity.h"
 #include "config/yaml.h"
 
-_Static_assert(IDENTITIES_ERROR_BYTES >= YAML_ERROR_BYTES, "yaml_parse() writes into error");
-_Static_assert(YAML_NODES_MAX < UINT32_MAX / 4, "sizes fit");
+static_assert(IDENTITIES_ERROR_BYTES >= YAML_ERROR_BYTES, "yaml_parse() writes into error");
+static_assert(YAML_NODES_MAX < UINT32_MAX / 4, "sizes fit");
 
 struct reading {
     struct identities *to;

@@ -31,7 +31,6 @@
 
 #include <netinet/in.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

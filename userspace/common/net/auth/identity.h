@@ -7,7 +7,6 @@
 #ifndef SLUICE_NET_AUTH_IDENTITY_H
 #define SLUICE_NET_AUTH_IDENTITY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define IDENTITY_NAME_BYTES 256u /* with the terminator; a subject of OpenID has up to 255 */

@@ -25,7 +25,7 @@
 #define CONNECT_MS  5000L
 #define ERROR_BYTES 512u
 
-_Static_assert(ERROR_BYTES > 200 + JWKS_ERROR_BYTES, "an address and what is wrong fit");
+static_assert(ERROR_BYTES > 200 + JWKS_ERROR_BYTES, "an address and what is wrong fit");
 
 struct issuer {
     struct issuer_config config;

@@ -16,8 +16,6 @@
 #ifndef SLUICE_NET_AUTH_ISSUER_H
 #define SLUICE_NET_AUTH_ISSUER_H
 
-#include <stdbool.h>
-
 #include "config/config.h"
 #include "net/auth/jwks.h"
 

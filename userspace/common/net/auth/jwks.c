@@ -10,7 +10,6 @@
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/param_build.h>
-#include <stdbool.h>
 #include <openssl/x509.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -19,7 +19,7 @@
 #define ES256_DER_BYTES_MAX 72u
 #define TIME_S_MAX          (INT64_C(1) << 53) /* what every JSON library can write */
 
-_Static_assert(JWT_BYTES_MAX < INT32_MAX, "OpenSSL counts with int");
+static_assert(JWT_BYTES_MAX < INT32_MAX, "OpenSSL counts with int");
 
 struct part {
     const char *text;
@@ -325,7 +325,7 @@ unsigned jwt_roles(const struct config_jwt *rules, const struct identities *iden
         return listed != 0 ? who->proof.claimed & listed : who->proof.claimed;
     if (who->proof.is_notice || (listed != 0 && identities->is_emptied))
         return 0;
-    _Static_assert(ROLE_PRODUCER == 1 && ROLE_READER == 2, "the choices of auth.jwt.default_role");
+    static_assert(ROLE_PRODUCER == 1 && ROLE_READER == 2, "the choices of auth.jwt.default_role");
     return listed != 0 ? listed : rules->default_role;
 }
 

@@ -28,7 +28,6 @@
 #ifndef SLUICE_NET_AUTH_JWT_H
 #define SLUICE_NET_AUTH_JWT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 #ifndef SLUICE_NET_AUTH_SIGV4_H
 #define SLUICE_NET_AUTH_SIGV4_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,7 +4,6 @@
 #include "net/auth/strict_json.h"
 
 #include <assert.h>
-#include <stdbool.h>
 
 #define DEPTH_MAX 8u /* tokens and key sets have 2 to 4 */
 

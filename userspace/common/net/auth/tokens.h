@@ -10,7 +10,6 @@
 #ifndef SLUICE_NET_AUTH_TOKENS_H
 #define SLUICE_NET_AUTH_TOKENS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -18,11 +18,11 @@
 #define SEEN_WAYS 4u
 #define SEEN_MAX  1024u
 
-_Static_assert((SEEN_MAX & (SEEN_MAX - 1)) == 0 && SEEN_MAX % SEEN_WAYS == 0, "whole sets");
-_Static_assert(sizeof((struct identity_proof *)0)->digest == TOKEN_DIGEST_BYTES, "it is copied");
-_Static_assert(CERTIFICATE_NAME_BYTES <= IDENTITY_NAME_BYTES, "a certificate's name fits");
-_Static_assert(sizeof((struct identity_certificate *)0)->name == CERTIFICATE_NAME_BYTES,
-               "it is copied");
+static_assert((SEEN_MAX & (SEEN_MAX - 1)) == 0 && SEEN_MAX % SEEN_WAYS == 0, "whole sets");
+static_assert(sizeof((struct identity_proof *)0)->digest == TOKEN_DIGEST_BYTES, "it is copied");
+static_assert(CERTIFICATE_NAME_BYTES <= IDENTITY_NAME_BYTES, "a certificate's name fits");
+static_assert(sizeof((struct identity_certificate *)0)->name == CERTIFICATE_NAME_BYTES,
+              "it is copied");
 
 /* A good token that was shown before. */
 struct seen {

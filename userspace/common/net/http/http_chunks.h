@@ -10,7 +10,6 @@
 #define SLUICE_NET_HTTP_HTTP_CHUNKS_H
 
 #include <llhttp.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -6,7 +6,7 @@
 #include <assert.h>
 #include <stdio.h>
 
-_Static_assert(CONFIG_TEXT_BYTES + 300 < HTTP_CORS_BYTES, "the lines fit");
+static_assert(CONFIG_TEXT_BYTES + 300 < HTTP_CORS_BYTES, "the lines fit");
 
 /* The one of the configuration, so that no bytes of the request come back. NULL: there is none. */
 static const char *find(const struct config_cors *c, struct http_text origin)

@@ -7,7 +7,6 @@
 #ifndef SLUICE_NET_HTTP_HTTP_QUERY_H
 #define SLUICE_NET_HTTP_HTTP_QUERY_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "net/http/http_request.h"

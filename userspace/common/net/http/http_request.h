@@ -26,7 +26,6 @@
 #ifndef SLUICE_NET_HTTP_HTTP_REQUEST_H
 #define SLUICE_NET_HTTP_HTTP_REQUEST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

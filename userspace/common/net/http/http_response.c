@@ -59,8 +59,8 @@ const char *http_date(int64_t unix_s)
     static const char weekday[7][4] = { "Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed" };
     static const char months[12][4] = { "Jan", "Feb", "Mar", "Apr", "May", "Jun",
                                         "Jul", "Aug", "Sep", "Oct", "Nov", "Dec" };
-    static _Thread_local int64_t of_s = -1;
-    static _Thread_local char text[64];
+    static thread_local int64_t of_s = -1;
+    static thread_local char text[64];
     const int64_t s = unix_s < 0 ? 0 : unix_s > DATE_S_MAX ? DATE_S_MAX : unix_s;
     int32_t year, month, day;
     int n;

@@ -14,7 +14,6 @@
 #ifndef SLUICE_NET_HTTP_HTTP_RESPONSE_H
 #define SLUICE_NET_HTTP_HTTP_RESPONSE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -32,11 +32,11 @@ static const struct role {
     [CERTIFICATE_READER] = { "reader", URN "client:reader:", XKU_SSL_CLIENT },
 };
 
-_Static_assert(sizeof roles / sizeof *roles == CERTIFICATE_ROLES, "one line a role");
-_Static_assert(sizeof(URN "client:producer:") - 1 + CERTIFICATE_NAME_BYTES <= CERTIFICATE_URI_BYTES,
-               "the longest URI");
-_Static_assert(sizeof(URN "node:65535:") - 1 + CERTIFICATE_NAME_BYTES <= CERTIFICATE_URI_BYTES,
-               "a node's URI");
+static_assert(sizeof roles / sizeof *roles == CERTIFICATE_ROLES, "one line a role");
+static_assert(sizeof(URN "client:producer:") - 1 + CERTIFICATE_NAME_BYTES <= CERTIFICATE_URI_BYTES,
+              "the longest URI");
+static_assert(sizeof(URN "node:65535:") - 1 + CERTIFICATE_NAME_BYTES <= CERTIFICATE_URI_BYTES,
+              "a node's URI");
 
 static int refuse(int error, const char *why, const char **ret_why)
 {
@@ -147,7 +147,7 @@ static int names_get(X509 *x, GENERAL_NAMES **ret, const char **ret_why)
     return 0;
 }
 
-_Static_assert(CERTIFICATE_NAMES_MAX == 64, "the sentence above says so");
+static_assert(CERTIFICATE_NAMES_MAX == 64, "the sentence above says so");
 
 static int names_role(const GENERAL_NAMES *names, struct certificate *ret, const char **ret_why)
 {
@@ -315,7 +315,7 @@ int certificate_hosts_add(struct certificate_hosts *h, const char *text, size_t 
     return 0;
 }
 
-_Static_assert(CERTIFICATE_HOSTS_MAX == 16, "the sentence above says so");
+static_assert(CERTIFICATE_HOSTS_MAX == 16, "the sentence above says so");
 
 /* One alternative name; those that are no hosts are left out. */
 static int add_name(struct certificate_hosts *h, const GENERAL_NAME *name)
@@ -396,7 +396,7 @@ static const char *list_add(struct certificate_list *l, const char *header,
                                           : "has a certificate that is broken";
 }
 
-_Static_assert(CERTIFICATE_LIST_MAX == 32, "the sentence above says so");
+static_assert(CERTIFICATE_LIST_MAX == 32, "the sentence above says so");
 
 int certificate_parse_list(const void *data, size_t bytes, struct certificate_list *ret,
                            const char **ret_why)
@@ -456,7 +456,7 @@ int certificate_parse(const void *data, size_t bytes, X509 **ret, const char **r
     return single(certificate_parse_list(data, bytes, &l, ret_why), &l, ret, ret_why);
 }
 
-_Static_assert(CERTIFICATE_FILE_BYTES_MAX == 64 << 10, "the sentence above says so");
+static_assert(CERTIFICATE_FILE_BYTES_MAX == 64 << 10, "the sentence above says so");
 
 static int load_fd(int fd, struct certificate_list *ret, const char **ret_why)
 {

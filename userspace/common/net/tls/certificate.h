@@ -29,7 +29,6 @@
 #define SLUICE_NET_TLS_CERTIFICATE_H
 
 #include <openssl/types.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -56,7 +56,7 @@ struct tls {
     char error[192];
 };
 
-_Static_assert(TLS_HELD_BYTES >= 5 + TLS_RECORD_BYTES + 256, "a record fits (RFC 8446, 5.2)");
+static_assert(TLS_HELD_BYTES >= 5 + TLS_RECORD_BYTES + 256, "a record fits (RFC 8446, 5.2)");
 
 /* A record, and what OpenSSL may send in front of it. */
 #define COLLECTED_ROOM (TLS_RECORD_BYTES + 2048u)

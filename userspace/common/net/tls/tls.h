@@ -31,7 +31,6 @@
 #ifndef SLUICE_NET_TLS_TLS_H
 #define SLUICE_NET_TLS_TLS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -94,11 +94,11 @@ struct rows_known {
     };
 };
 
-_Static_assert(sizeof(struct rows_span) == 144 && sizeof(struct rows_question) == 14608 &&
-                   sizeof(struct rows_known) == 8400,
-               "are sent");
-_Static_assert(sizeof(struct rows_question) <= pb_membersize(sluice_v1_TradesQuestion, rows.bytes),
-               "wire.options");
+static_assert(sizeof(struct rows_span) == 144 && sizeof(struct rows_question) == 14608 &&
+                  sizeof(struct rows_known) == 8400,
+              "are sent");
+static_assert(sizeof(struct rows_question) <= pb_membersize(sluice_v1_TradesQuestion, rows.bytes),
+              "wire.options");
 
 /* The used sizes of a question, and of the answer to it. */
 size_t rows_question_bytes(const struct rows_question *q);

@@ -11,7 +11,6 @@
 #ifndef SLUICE_NET_TRADES_KNOWN_TRADES_H
 #define SLUICE_NET_TRADES_KNOWN_TRADES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -71,7 +70,7 @@ struct trades_known {
     struct trade_verdict verdict[KNOWN_TRADES_MAX];
 };
 
-_Static_assert(sizeof(struct trade_digest) == 32 && sizeof(struct trade_verdict) == 16, "are sent");
+static_assert(sizeof(struct trade_digest) == 32 && sizeof(struct trade_verdict) == 16, "are sent");
 
 /* The fields of a serialized event and of its trade, indexed by their protobuf numbers. */
 struct trade_fields {

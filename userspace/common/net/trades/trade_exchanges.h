@@ -5,7 +5,6 @@
 #ifndef SLUICE_NET_TRADES_TRADE_EXCHANGES_H
 #define SLUICE_NET_TRADES_TRADE_EXCHANGES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

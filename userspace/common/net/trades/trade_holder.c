@@ -6,7 +6,7 @@
 #include <assert.h>
 #include <sys/param.h>
 
-_Static_assert(HOLDER_TURN_NS < LEASE_NS, "a holder asks again before a rival may take its lease");
+static_assert(HOLDER_TURN_NS < LEASE_NS, "a holder asks again before a rival may take its lease");
 
 void trade_holder_init(struct trade_holder *h, uint64_t random)
 {

@@ -15,7 +15,6 @@
 #ifndef SLUICE_NET_TRADES_TRADE_LEASE_H
 #define SLUICE_NET_TRADES_TRADE_LEASE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/clock.h"
@@ -49,7 +48,7 @@ struct trade_lease {
     uint8_t is_busy; /* the sender has batches in flight, so it needs to keep its fence */
 };
 
-_Static_assert(sizeof(struct trade_lease) == 48, "is sent");
+static_assert(sizeof(struct trade_lease) == 48, "is sent");
 
 /* The leader's table of leases. It is neither stored nor replicated. */
 struct trade_leases {

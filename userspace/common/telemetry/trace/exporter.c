@@ -50,8 +50,8 @@ struct exporter {
     uint8_t answer[ANSWER_BYTES_MAX];
 };
 
-_Static_assert(otlp_Resource_size + otlp_InstrumentationScope_size + 32 < RESOURCE_BYTES_MAX,
-               "what stands before the spans");
+static_assert(otlp_Resource_size + otlp_InstrumentationScope_size + 32 < RESOURCE_BYTES_MAX,
+              "what stands before the spans");
 
 static bool is_over(const struct exporter *e)
 {

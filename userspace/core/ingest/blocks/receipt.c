@@ -48,7 +48,7 @@ static bool send_from(int fd, const struct iovec *iov, const struct sockaddr_in6
     struct sockaddr_in to4 = { .sin_family = AF_INET, .sin_port = peer->sin6_port };
     struct sockaddr_in6 to6 = *peer;
     struct in_pktinfo from4 = { 0 };
-    _Alignas(struct cmsghdr) uint8_t control[CMSG_SPACE(sizeof from6)] = { 0 };
+    alignas(struct cmsghdr) uint8_t control[CMSG_SPACE(sizeof from6)] = { 0 };
     struct msghdr m = { .msg_iov = (struct iovec *)iov, .msg_iovlen = 1 };
     struct cmsghdr *c = (struct cmsghdr *)control;
 

@@ -54,10 +54,10 @@ struct held {
     uint64_t deadline_ns;
     struct block_request request;
 };
-_Static_assert(sizeof(struct held) % 8 == 0, "they are aligned");
-_Static_assert(sizeof(struct held) >= LATE_HEAD_BYTES_MAX, "tell_stored() writes into it");
-_Static_assert(HOLD_BYTES_MIN >= 2 * (sizeof(struct held) + RECEIPT_BYTES_MAX + 8),
-               "any receipt can be held");
+static_assert(sizeof(struct held) % 8 == 0, "they are aligned");
+static_assert(sizeof(struct held) >= LATE_HEAD_BYTES_MAX, "tell_stored() writes into it");
+static_assert(HOLD_BYTES_MIN >= 2 * (sizeof(struct held) + RECEIPT_BYTES_MAX + 8),
+              "any receipt can be held");
 
 int hold_open(struct worker *w, char error[256])
 {

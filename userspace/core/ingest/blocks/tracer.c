@@ -11,8 +11,8 @@
 #include "base/clock.h"
 #include "ingest/stages/stages.h"
 
-_Static_assert(TRACE_STAGES == STAGE_N, "each stage has a span");
-_Static_assert(TRACE_PARENT_BYTES == sizeof((sluice_v1_Event *)0)->traceparent.bytes, "the same");
+static_assert(TRACE_STAGES == STAGE_N, "each stage has a span");
+static_assert(TRACE_PARENT_BYTES == sizeof((sluice_v1_Event *)0)->traceparent.bytes, "the same");
 
 int tracer_open(struct worker *w)
 {

@@ -12,7 +12,7 @@
 void worker_note(struct worker *w, const char *format, ...)
 {
     size_t used = strlen(w->fallback);
-    char text[sizeof w->fallback];
+    char text[sizeof w->fallback - sizeof "; "];
 
     FORMAT_REST(text, sizeof text, format);
     /* Several sockets may have the same note. */

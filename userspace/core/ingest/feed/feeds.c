@@ -8,7 +8,7 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 
-_Static_assert(CONFIG_FEED_LINES_MAX == WINDOW_LINES_MAX, "a bit for each");
+static_assert(CONFIG_FEED_LINES_MAX == WINDOW_LINES_MAX, "a bit for each");
 
 int feeds_open(struct feeds **ret, const struct config *config)
 {
@@ -67,11 +67,11 @@ static void add_line(struct feeds *f, uint32_t line, uint64_t missed, sluice_v1_
     const struct config_line *c = &f->config->line[line];
     struct feed_line *l = &f->line[line];
 
-    _Static_assert(sizeof to->feed == CONFIG_FEED_NAME_BYTES && sizeof to->line == sizeof c->name &&
-                       sizeof to->group == CONFIG_ENDPOINT_BYTES &&
-                       sizeof to->interface == sizeof c->interface &&
-                       sizeof to->problem == sizeof l->problem,
-                   "copied as they are");
+    static_assert(sizeof to->feed == CONFIG_FEED_NAME_BYTES && sizeof to->line == sizeof c->name &&
+                      sizeof to->group == CONFIG_ENDPOINT_BYTES &&
+                      sizeof to->interface == sizeof c->interface &&
+                      sizeof to->problem == sizeof l->problem,
+                  "copied as they are");
     strcpy(to->feed, f->config->at[c->feed].name);
     strcpy(to->line, c->name);
     strcpy(to->interface, c->interface);
@@ -86,7 +86,7 @@ static void add_line(struct feeds *f, uint32_t line, uint64_t missed, sluice_v1_
 
 void feeds_status(struct feeds *f, sluice_v1_StatusResponse *r)
 {
-    _Static_assert(sizeof r->lines / sizeof *r->lines == CONFIG_LINES_MAX, "all of them");
+    static_assert(sizeof r->lines / sizeof *r->lines == CONFIG_LINES_MAX, "all of them");
     for (uint32_t i = 0; f != NULL && i < f->config->n; i++) {
         const struct config_feed *feed = &f->config->at[i];
         uint64_t missed[WINDOW_LINES_MAX] = { 0 };

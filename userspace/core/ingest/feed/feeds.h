@@ -22,7 +22,7 @@
 
 /* Of one line, as one worker has seen it. Only that worker writes them. */
 struct line_counts {
-    _Alignas(64) _Atomic uint64_t datagrams;
+    alignas(64) _Atomic uint64_t datagrams;
     _Atomic uint64_t first, missed;
     _Atomic uint64_t lag_sum_ns, lag_ns; /* the second is a moving average */
     _Atomic uint64_t last_ns;            /* monotonic */

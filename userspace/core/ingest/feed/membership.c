@@ -22,7 +22,7 @@
 #include "ingest/udp/socket.h"
 #include "ingest/udp/unread.h"
 
-_Static_assert(CONFIG_LINES_MAX *CONFIG_ADDRESSES_MAX <= XDP_GROUPS_MAX, "every source has a key");
+static_assert(CONFIG_LINES_MAX * CONFIG_ADDRESSES_MAX <= XDP_GROUPS_MAX, "every source has a key");
 
 /* If the driver's map refuses a group, its datagrams come by the socket. */
 static void tell_driver(struct worker *w, const struct config_line *l, uint32_t ifindex,

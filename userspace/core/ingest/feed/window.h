@@ -12,7 +12,6 @@
 #ifndef SLUICE_INGEST_FEED_WINDOW_H
 #define SLUICE_INGEST_FEED_WINDOW_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/hash.h"

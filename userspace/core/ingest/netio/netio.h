@@ -19,7 +19,6 @@
 #define SLUICE_INGEST_NETIO_NETIO_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
 #include <time.h>
@@ -78,7 +77,7 @@ struct netio_datagram {
     uint32_t reserved;
     uint32_t flags; /* of recvmsg() */
     uint8_t name[NETIO_NAME_BYTES];
-    _Alignas(struct cmsghdr) uint8_t control[NETIO_CONTROL_BYTES];
+    alignas(struct cmsghdr) uint8_t control[NETIO_CONTROL_BYTES];
 };
 
 struct netio_limits {

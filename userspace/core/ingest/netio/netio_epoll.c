@@ -40,8 +40,8 @@
 #define EVENTS_UNUSUAL (EPOLLRDHUP | EPOLLHUP | EPOLLERR | EPOLLPRI)
 #define EVENTS_RECEIVE (EPOLLIN | EPOLLRDHUP | EPOLLPRI | EPOLLET)
 
-_Static_assert(EPOLLIN == POLLIN && EPOLLERR == POLLERR && EPOLLHUP == POLLHUP,
-               "NETIO_POLL returns the bits of epoll as those of poll()");
+static_assert(EPOLLIN == POLLIN && EPOLLERR == POLLERR && EPOLLHUP == POLLHUP,
+              "NETIO_POLL returns the bits of epoll as those of poll()");
 
 enum state { IDLE, WAITING, QUEUED };
 

@@ -25,25 +25,25 @@
 #define IS_ALIKE(ours, our_member, theirs, their_member)                                           \
     (offsetof(struct ours, our_member) == offsetof(struct theirs, their_member))
 
-_Static_assert(sizeof(struct netio_completion) == sizeof(struct io_uring_cqe) &&
-                   IS_ALIKE(netio_completion, tag, io_uring_cqe, user_data) &&
-                   IS_ALIKE(netio_completion, result, io_uring_cqe, res) &&
-                   IS_ALIKE(netio_completion, flags, io_uring_cqe, flags),
-               "the kernel writes completions");
-_Static_assert(NETIO_HAS_BUFFER == IORING_CQE_F_BUFFER && NETIO_MORE == IORING_CQE_F_MORE &&
-                   NETIO_BUFFER_SHIFT == IORING_CQE_BUFFER_SHIFT,
-               "the kernel writes their flags");
-_Static_assert(sizeof(struct netio_buffer) == sizeof(struct io_uring_buf) &&
-                   IS_ALIKE(netio_buffer, address, io_uring_buf, addr) &&
-                   IS_ALIKE(netio_buffer, bytes, io_uring_buf, len) &&
-                   IS_ALIKE(netio_buffer, id, io_uring_buf, bid) &&
-                   IS_ALIKE(netio_buffer, tail, io_uring_buf_ring, tail),
-               "the kernel reads pools");
-_Static_assert(offsetof(struct netio_datagram, name) == sizeof(struct io_uring_recvmsg_out) &&
-                   IS_ALIKE(netio_datagram, name_bytes, io_uring_recvmsg_out, namelen) &&
-                   IS_ALIKE(netio_datagram, control_bytes, io_uring_recvmsg_out, controllen) &&
-                   IS_ALIKE(netio_datagram, flags, io_uring_recvmsg_out, flags),
-               "the kernel writes datagrams");
+static_assert(sizeof(struct netio_completion) == sizeof(struct io_uring_cqe) &&
+                  IS_ALIKE(netio_completion, tag, io_uring_cqe, user_data) &&
+                  IS_ALIKE(netio_completion, result, io_uring_cqe, res) &&
+                  IS_ALIKE(netio_completion, flags, io_uring_cqe, flags),
+              "the kernel writes completions");
+static_assert(NETIO_HAS_BUFFER == IORING_CQE_F_BUFFER && NETIO_MORE == IORING_CQE_F_MORE &&
+                  NETIO_BUFFER_SHIFT == IORING_CQE_BUFFER_SHIFT,
+              "the kernel writes their flags");
+static_assert(sizeof(struct netio_buffer) == sizeof(struct io_uring_buf) &&
+                  IS_ALIKE(netio_buffer, address, io_uring_buf, addr) &&
+                  IS_ALIKE(netio_buffer, bytes, io_uring_buf, len) &&
+                  IS_ALIKE(netio_buffer, id, io_uring_buf, bid) &&
+                  IS_ALIKE(netio_buffer, tail, io_uring_buf_ring, tail),
+              "the kernel reads pools");
+static_assert(offsetof(struct netio_datagram, name) == sizeof(struct io_uring_recvmsg_out) &&
+                  IS_ALIKE(netio_datagram, name_bytes, io_uring_recvmsg_out, namelen) &&
+                  IS_ALIKE(netio_datagram, control_bytes, io_uring_recvmsg_out, controllen) &&
+                  IS_ALIKE(netio_datagram, flags, io_uring_recvmsg_out, flags),
+              "the kernel writes datagrams");
 
 struct uring {
     struct netio io;

@@ -33,7 +33,7 @@ static const struct {
     [TOKEN_TOO_EARLY] = { INVALID, "Signature not yet current: it is more than 5 minutes ahead." },
 };
 
-_Static_assert(AUTH_SIGNATURE_S == 5 * 60, "as the messages say");
+static_assert(AUTH_SIGNATURE_S == 5 * 60, "as the messages say");
 
 static bool refuse(struct worker *w, struct http_exchange *x, const char *code, const char *message)
 {

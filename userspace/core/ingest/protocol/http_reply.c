@@ -90,9 +90,9 @@ size_t http_reply_error(char *to, size_t cap, const struct http_events *e,
     char *at = to + HEAD_BYTES;
 
     assert(cap >= HTTP_ERROR_BYTES_MAX);
-    _Static_assert(HEAD_BYTES + 6 * sizeof e->error + 2 * sizeof e->member + 128 <=
-                       HTTP_ERROR_BYTES_MAX,
-                   "it fits: a member has no control characters");
+    static_assert(HEAD_BYTES + 6 * sizeof e->error + 2 * sizeof e->member + 128 <=
+                      HTTP_ERROR_BYTES_MAX,
+                  "it fits: a member has no control characters");
     at = put_error(put_begin(at, head, false), e);
     at = PUT(at, "}\n");
     return finish(to + HEAD_BYTES, at, e->status, head, ret_reply);
@@ -374,9 +374,9 @@ static char *put_event_id(char *at, const struct http_ids *ids, const struct rec
     "the pack with the record in `archived` is frozen or lost: run sluice archive fetch"
 #define WITHDRAWN_MESSAGE                                                                          \
     "events with these ids were withdrawn: a corrected body needs a new ?generation=N"
-_Static_assert(sizeof WITHDRAWN_MESSAGE <= HTTP_MESSAGE_BYTES &&
-                   sizeof ARCHIVE_MESSAGE <= HTTP_MESSAGE_BYTES,
-               "a reply has room for it");
+static_assert(sizeof WITHDRAWN_MESSAGE <= HTTP_MESSAGE_BYTES &&
+                  sizeof ARCHIVE_MESSAGE <= HTTP_MESSAGE_BYTES,
+              "a reply has room for it");
 
 static const char *message_of(const struct http_ids *ids, const struct receipt *r)
 {

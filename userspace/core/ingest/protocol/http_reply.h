@@ -9,7 +9,6 @@
 #ifndef SLUICE_INGEST_PROTOCOL_HTTP_REPLY_H
 #define SLUICE_INGEST_PROTOCOL_HTTP_REPLY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

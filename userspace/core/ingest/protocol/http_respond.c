@@ -31,9 +31,9 @@
 #define WASTE_NS_MIN    (200 * NS_PER_US) /* shorter ones do not count */
 #define HOLD_NS_MAX     NS_PER_S
 
-_Static_assert(sizeof(struct http_events) <= HTTP_IDS_BYTES,
-               "a refusal waits in the place of the ids");
-_Static_assert(sizeof(struct put_events_call) <= HTTP_IDS_BYTES, "and so does a call of PutEvents");
+static_assert(sizeof(struct http_events) <= HTTP_IDS_BYTES,
+              "a refusal waits in the place of the ids");
+static_assert(sizeof(struct put_events_call) <= HTTP_IDS_BYTES, "and so does a call of PutEvents");
 
 /* The request is answered. The bytes after it move to the front. */
 static void request_end(struct worker *w, struct connection *c, struct http_exchange *x)
@@ -60,7 +60,7 @@ static struct http_reply_head head_of(const struct worker *w, const struct conne
     const char *at = x->origin_bytes > 0 ? (char *)connection_in(w, c) + x->origin_at : NULL;
     const struct http_text origin = { at, x->origin_bytes };
 
-    _Static_assert(CONFIG_TEXT_BYTES + 192 + sizeof KEEP_ALIVE < HTTP_CORS_BYTES, "it fits");
+    static_assert(CONFIG_TEXT_BYTES + 192 + sizeof KEEP_ALIVE < HTTP_CORS_BYTES, "it fits");
     http_cors_lines(&w->config->http.cors, origin, lines);
     if (keep_alive && x->is_http10)
         memcpy(lines + strlen(lines), KEEP_ALIVE, sizeof KEEP_ALIVE);

@@ -20,7 +20,7 @@
 #define CHOICE_NS        (5 * NS_PER_S)    /* how long sources keep asking together, or apart */
 #define SMALL_TRADES_MAX 64u               /* a body with more trades never joins other sources */
 
-_Static_assert(BODY_EVENTS_MAX == BATCH_EVENTS_MAX, "a question has room for a body");
+static_assert(BODY_EVENTS_MAX == BATCH_EVENTS_MAX, "a question has room for a body");
 
 bool http_trades_is_answered(const struct worker *w, const struct http_exchange *x)
 {

@@ -20,13 +20,13 @@
 #define THROTTLING  "ThrottlingException"
 #define INTERNAL    "InternalFailure"
 
-_Static_assert(HEAD_BYTES + 64 +
-                       PUT_EVENTS_ENTRIES_MAX *
-                           (128 + 6 * sizeof((struct put_events_error *)0)->message) <=
-                   PUT_EVENTS_ANSWER_BYTES,
-               "the entries fit");
-_Static_assert(HEAD_BYTES + 128 + 6 * FORM_ERROR_BYTES_MAX <= PUT_EVENTS_ANSWER_BYTES,
-               "an error fits");
+static_assert(HEAD_BYTES + 64 +
+                      PUT_EVENTS_ENTRIES_MAX *
+                          (128 + 6 * sizeof((struct put_events_error *)0)->message) <=
+                  PUT_EVENTS_ANSWER_BYTES,
+              "the entries fit");
+static_assert(HEAD_BYTES + 128 + 6 * FORM_ERROR_BYTES_MAX <= PUT_EVENTS_ANSWER_BYTES,
+              "an error fits");
 
 void put_events_uuid(char ret[PUT_EVENTS_ID_BYTES], const uint8_t bytes[16])
 {

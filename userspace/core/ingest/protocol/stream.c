@@ -42,9 +42,9 @@
 
 static void put_types(sluice_v1_Welcome *m, const struct settings *settings)
 {
-    _Static_assert(sizeof m->types / sizeof m->types[0] >= SETTINGS_TYPES - SETTINGS_CUSTOM_MIN &&
-                       sizeof m->types[0].name == SETTINGS_NAME_BYTES,
-                   "every type that can have a name");
+    static_assert(sizeof m->types / sizeof m->types[0] >= SETTINGS_TYPES - SETTINGS_CUSTOM_MIN &&
+                      sizeof m->types[0].name == SETTINGS_NAME_BYTES,
+                  "every type that can have a name");
 
     for (unsigned t = SETTINGS_CUSTOM_MIN; t < SETTINGS_TYPES; t++) {
         sluice_v1_TypeName *name = &m->types[m->types_count];
@@ -80,7 +80,7 @@ static bool put_schema(const struct worker *w, sluice_v1_Welcome *m, const char 
         return false;
     const struct schema *s = schemas_named(schemas_now(), format + n, strlen(format + n));
 
-    _Static_assert(sizeof m->mapping > SCHEMA_BYTES_MAX, "a schema fits");
+    static_assert(sizeof m->mapping > SCHEMA_BYTES_MAX, "a schema fits");
     return s == NULL || schema_write(m->mapping, s) == 0;
 }
 
@@ -107,7 +107,7 @@ static int send_welcome(struct worker *w, struct connection *c, const sluice_v1_
     m.freshness = freshness_of_link(w->link, w->now_ns);
     m.cluster_id.size = 16;
     memcpy(m.cluster_id.bytes, w->cluster_id, 16);
-    _Static_assert(sizeof m.mapping > MAPPING_TEXT_BYTES_MAX, "a mapping fits");
+    static_assert(sizeof m.mapping > MAPPING_TEXT_BYTES_MAX, "a mapping fits");
     if (format != NULL && !is_left_to_sender(format))
         snprintf(m.mapping, sizeof m.mapping, "%s", format->text);
     if (!put_schema(w, &m, hello->format))

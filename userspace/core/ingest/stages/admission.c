@@ -12,8 +12,8 @@
 
 #include "base/clock.h"
 
-_Static_assert(SETTINGS_TYPES == POLICY_TYPES && SETTINGS_CLASSES == XDP_CLASSES, "one policy");
-_Static_assert(ADMISSION_RULES_MAX <= XDP_RULES_MAX, "a trie holds them all");
+static_assert(SETTINGS_TYPES == POLICY_TYPES && SETTINGS_CLASSES == XDP_CLASSES, "one policy");
+static_assert(ADMISSION_RULES_MAX <= XDP_RULES_MAX, "a trie holds them all");
 
 static void type_init(struct policy_type *to, const struct settings_admit *from, bool known)
 {

@@ -85,15 +85,15 @@ struct message {
 
 #define MESSAGE(name, type)                                                                        \
     static const struct field name##_field[] = { type##_FIELDLIST(FIELD, type) };                  \
-    _Static_assert(sizeof(type) <= UINT16_MAX, "offsets have 16 bits");                            \
-    _Static_assert(sizeof name##_field / sizeof name##_field[0] <= 16, "a tag has one byte");      \
+    static_assert(sizeof(type) <= UINT16_MAX, "offsets have 16 bits");                             \
+    static_assert(sizeof name##_field / sizeof name##_field[0] <= 16, "a tag has one byte");       \
     static const struct message name##_message = {                                                 \
         name##_field,                                                                              \
         sizeof name##_field / sizeof name##_field[0],                                              \
         sizeof(type),                                                                              \
     }
 
-_Static_assert(sizeof(sluice_v1_Side) == sizeof(uint32_t), "UENUM is stored as 32 bits");
+static_assert(sizeof(sluice_v1_Side) == sizeof(uint32_t), "UENUM is stored as 32 bits");
 
 MESSAGE(level, sluice_v1_Level);
 MESSAGE(trade, sluice_v1_Trade);
@@ -101,13 +101,13 @@ MESSAGE(quote, sluice_v1_Quote);
 MESSAGE(orderbook, sluice_v1_OrderBook);
 MESSAGE(bar, sluice_v1_Bar);
 
-_Static_assert(sizeof MEMBER(sluice_v1_Event, symbol) == EVENT_SYMBOL_BYTES_MAX + 1 &&
-                   sizeof MEMBER(sluice_v1_Trade, trade_id) == EVENT_TRADE_ID_BYTES_MAX + 1 &&
-                   sizeof MEMBER(sluice_v1_Trade, venue) == EVENT_VENUE_BYTES_MAX + 1 &&
-                   sizeof MEMBER(sluice_v1_Trade, currency) == EVENT_CURRENCY_BYTES_MAX + 1 &&
-                   sizeof MEMBER(sluice_v1_OrderBook, bids) ==
-                       EVENT_LEVELS_MAX * sizeof(sluice_v1_Level),
-               "event_bounds.h agrees with event.options");
+static_assert(sizeof MEMBER(sluice_v1_Event, symbol) == EVENT_SYMBOL_BYTES_MAX + 1 &&
+                  sizeof MEMBER(sluice_v1_Trade, trade_id) == EVENT_TRADE_ID_BYTES_MAX + 1 &&
+                  sizeof MEMBER(sluice_v1_Trade, venue) == EVENT_VENUE_BYTES_MAX + 1 &&
+                  sizeof MEMBER(sluice_v1_Trade, currency) == EVENT_CURRENCY_BYTES_MAX + 1 &&
+                  sizeof MEMBER(sluice_v1_OrderBook, bids) ==
+                      EVENT_LEVELS_MAX * sizeof(sluice_v1_Level),
+              "event_bounds.h agrees with event.options");
 
 /* --- the cursor ----------------------------------------------------------------------------- */
 

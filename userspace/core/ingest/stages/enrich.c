@@ -53,7 +53,7 @@ static void id_assign(struct stages *s, struct event *ev)
     memcpy(ev->assigned_id, feed != NULL ? (const void *)&feed->lo : s->id_prefix,
            sizeof s->id_prefix);
     memcpy(ev->assigned_id + sizeof s->id_prefix, &counter, sizeof counter);
-    _Static_assert(sizeof s->id_prefix + sizeof counter == ASSIGNED_ID_BYTES, "prefix, counter");
+    static_assert(sizeof s->id_prefix + sizeof counter == ASSIGNED_ID_BYTES, "prefix, counter");
     ev->id = (struct slice){ ev->assigned_id, ASSIGNED_ID_BYTES };
     ev->id_assigned = true;
 }

@@ -9,7 +9,6 @@
 #ifndef SLUICE_INGEST_STAGES_EVENT_H
 #define SLUICE_INGEST_STAGES_EVENT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -14,7 +14,6 @@
 #define SLUICE_INGEST_STAGES_LIMITS_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

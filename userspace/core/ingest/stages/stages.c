@@ -9,9 +9,9 @@
 
 #include "base/clock.h"
 
-_Static_assert(LEDGER_TYPES == BLOCK_TYPES && LEDGER_TYPES == SETTINGS_TYPES, "one range of types");
-_Static_assert(EVENT_BYTES_MAX + 2 + ASSIGNED_ID_BYTES <= UINT16_MAX, "block_desc.bytes");
-_Static_assert(EVENTS_RUN_MAX *(EVENT_BYTES_MAX + 2 + ASSIGNED_ID_BYTES) < UINT32_MAX, "sums");
+static_assert(LEDGER_TYPES == BLOCK_TYPES && LEDGER_TYPES == SETTINGS_TYPES, "one range of types");
+static_assert(EVENT_BYTES_MAX + 2 + ASSIGNED_ID_BYTES <= UINT16_MAX, "block_desc.bytes");
+static_assert(EVENTS_RUN_MAX * (EVENT_BYTES_MAX + 2 + ASSIGNED_ID_BYTES) < UINT32_MAX, "sums");
 
 size_t stages_run(struct stages *s, struct event *ev, size_t n)
 {

@@ -5,7 +5,6 @@
 #define SLUICE_INGEST_TRANSPORT_ENDPOINT_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct worker;

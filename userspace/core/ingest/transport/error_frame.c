@@ -9,7 +9,7 @@
 #include "net/frame.h"
 #include "net/tls/tls.h"
 
-_Static_assert(ERROR_NO_MEMORY > _sluice_v1_ErrorCode_MAX, "it is no code of the protocol");
+static_assert(ERROR_NO_MEMORY > _sluice_v1_ErrorCode_MAX, "it is no code of the protocol");
 
 const char *error_frame_text(unsigned code)
 {

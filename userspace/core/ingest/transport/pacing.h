@@ -7,7 +7,6 @@
 #ifndef SLUICE_INGEST_TRANSPORT_PACING_H
 #define SLUICE_INGEST_TRANSPORT_PACING_H
 
-#include <stdbool.h>
 #include <sys/param.h>
 
 #include "base/clock.h"

@@ -12,7 +12,6 @@
 #ifndef SLUICE_INGEST_TRANSPORT_RESERVE_H
 #define SLUICE_INGEST_TRANSPORT_RESERVE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

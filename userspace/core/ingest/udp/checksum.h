@@ -4,8 +4,6 @@
 #ifndef SLUICE_INGEST_UDP_CHECKSUM_H
 #define SLUICE_INGEST_UDP_CHECKSUM_H
 
-#include <stdbool.h>
-
 #include "bpf/packet.h"
 
 /* Are the checksums of IPv4's header and of UDP right? In IPv4, UDP's may be 0, which means none.

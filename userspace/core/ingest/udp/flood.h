@@ -4,7 +4,6 @@
 #ifndef SLUICE_INGEST_UDP_FLOOD_H
 #define SLUICE_INGEST_UDP_FLOOD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/clock.h"

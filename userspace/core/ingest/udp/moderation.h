@@ -12,7 +12,6 @@
 #ifndef SLUICE_INGEST_UDP_MODERATION_H
 #define SLUICE_INGEST_UDP_MODERATION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/clock.h"

@@ -48,7 +48,7 @@ static void refuse_senders(int fd)
  * Returns 0 if the socket is empty. */
 static uint32_t discard_first(int fd)
 {
-    _Alignas(struct cmsghdr) uint8_t control[NETIO_CONTROL_BYTES];
+    alignas(struct cmsghdr) uint8_t control[NETIO_CONTROL_BYTES];
     struct msghdr m = { .msg_control = control, .msg_controllen = sizeof control };
     const ssize_t bytes = recvmsg(fd, &m, MSG_DONTWAIT | MSG_TRUNC);
     int segment_bytes = 0;

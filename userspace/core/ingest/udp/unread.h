@@ -6,7 +6,6 @@
 #ifndef SLUICE_INGEST_UDP_UNREAD_H
 #define SLUICE_INGEST_UDP_UNREAD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Does a datagram wait in the socket? False for -1. */

@@ -14,7 +14,7 @@
 #define SETTLE_NS      (100 * NS_PER_MS) /* for datagrams that were under way at the start */
 #define RECENT_NS      (60 * NS_PER_S)
 
-_Static_assert(2 * AGE_NS_MAX < COMPARE_NS_MIN, "a datagram is counted at most one round late");
+static_assert(2 * AGE_NS_MAX < COMPARE_NS_MIN, "a datagram is counted at most one round late");
 
 void bypass_begin(struct prefilter *f)
 {

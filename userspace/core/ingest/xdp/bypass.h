@@ -12,7 +12,6 @@
 #ifndef SLUICE_INGEST_XDP_BYPASS_H
 #define SLUICE_INGEST_XDP_BYPASS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define BYPASS_NOTE                                                                                \

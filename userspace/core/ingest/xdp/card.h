@@ -10,7 +10,6 @@
 #ifndef SLUICE_INGEST_XDP_CARD_H
 #define SLUICE_INGEST_XDP_CARD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -444,7 +444,7 @@ static void counters_add(struct xdp_counters *to, const struct xdp_counters *fro
     __u64 *t = (__u64 *)to;
     const __u64 *s = (const __u64 *)from;
 
-    _Static_assert(sizeof *to % sizeof *t == 0, "counters only");
+    static_assert(sizeof *to % sizeof *t == 0, "counters only");
     for (size_t i = 0; i < sizeof *to / sizeof *t; i++)
         t[i] += s[i];
 }

@@ -54,7 +54,7 @@ struct archived {
     struct unpacked *plain_keys;
 };
 
-static _Thread_local const struct tiers_hole *suspect;
+static thread_local const struct tiers_hole *suspect;
 
 const struct tiers_hole *archived_take_hole(void)
 {

@@ -58,7 +58,6 @@
 #ifndef SLUICE_STORE_DEDUPE_DEDUPE_H
 #define SLUICE_STORE_DEDUPE_DEDUPE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

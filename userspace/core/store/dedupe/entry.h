@@ -10,7 +10,6 @@
 #ifndef SLUICE_STORE_DEDUPE_ENTRY_H
 #define SLUICE_STORE_DEDUPE_ENTRY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/hash.h"
@@ -23,8 +22,8 @@ struct entry {
     uint64_t content;
     uint64_t timestamp_ns;
 };
-_Static_assert(sizeof(struct entry) == 40, "stored");
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "stored as it is in memory");
+static_assert(sizeof(struct entry) == 40, "stored");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "stored as it is in memory");
 
 static inline uint64_t entry_place(uint64_t index, uint16_t slot) { return index << 16 | slot; }
 static inline uint64_t entry_index(const struct entry *e) { return e->place >> 16; }

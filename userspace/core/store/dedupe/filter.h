@@ -12,7 +12,6 @@
 #ifndef SLUICE_STORE_DEDUPE_FILTER_H
 #define SLUICE_STORE_DEDUPE_FILTER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "store/dedupe/entry.h"
@@ -28,7 +27,7 @@ struct filter_page {
     uint8_t zeros[44];
     uint32_t crc;
 };
-_Static_assert(sizeof(struct filter_page) == FILTER_PAGE_BYTES, "stored");
+static_assert(sizeof(struct filter_page) == FILTER_PAGE_BYTES, "stored");
 
 static inline uint64_t filter_pages(uint64_t keys)
 {

@@ -38,7 +38,7 @@
 #define LOOKUPS          (DEDUPE_LOOKUPS_MAX + 8u) /* some are answered, and not fetched yet */
 #define LOOKUP_RING      64u
 #define CACHE_LINE       64u
-_Static_assert(MANIFEST_RUNS_MAX <= TOURNAMENT_CURSORS_MAX, "a pass may have all runs");
+static_assert(MANIFEST_RUNS_MAX <= TOURNAMENT_CURSORS_MAX, "a pass may have all runs");
 
 /* The runs at one moment. A set does not change once it is published. */
 struct run_set {
@@ -130,7 +130,7 @@ struct dedupe {
     struct table table; /* A's; see table_read() */
 
     /* A's. */
-    _Alignas(CACHE_LINE) uint64_t entered; /* all events of the log up to here are in */
+    alignas(CACHE_LINE) uint64_t entered; /* all events of the log up to here are in */
     uint64_t entered_keys; /* since it was opened, without those that were withdrawn */
     uint64_t seals;        /* of the log, since the last run */
     struct lookup *lookup; /* LOOKUPS */
@@ -138,7 +138,7 @@ struct dedupe {
     unsigned answered_n;   /* lookups that are answered, and not used yet */
 
     /* Written by A, read by others. */
-    _Alignas(CACHE_LINE) _Atomic uint64_t committed;
+    alignas(CACHE_LINE) _Atomic uint64_t committed;
     _Atomic uint64_t wanted; /* the next run is written when this index is committed */
     _Atomic uint64_t unwritten, late_before_ns;
     _Atomic uint64_t lookups_waiting;
@@ -156,7 +156,7 @@ struct dedupe {
     _Atomic int error; /* final */
 
     /* Written by B. */
-    _Alignas(CACHE_LINE) _Atomic uint64_t covered;
+    alignas(CACHE_LINE) _Atomic uint64_t covered;
     _Atomic uint64_t written_keys; /* in runs made from the table, since the start */
     _Atomic bool no_space;
     /* When this was opened, no event with a later timestamp was in a file, except for those that
@@ -176,13 +176,13 @@ struct dedupe {
     int64_t merge_credit; /* keys that merges and passes are ahead of the flushes since then */
 
     /* runs.c */
-    _Alignas(CACHE_LINE) pthread_mutex_t lock; /* for holders, and for `runs` outside B */
-    pthread_mutex_t filter_lock;               /* held while dedupe_find() reads filters */
+    alignas(CACHE_LINE) pthread_mutex_t lock; /* for holders, and for `runs` outside B */
+    pthread_mutex_t filter_lock;              /* held while dedupe_find() reads filters */
     struct run_set *runs;
     _Atomic uint64_t run_bytes, runs_keys, runs_n, disk_bytes, filters;
 
     /* Written by C. */
-    _Alignas(CACHE_LINE) struct ring answered;
+    alignas(CACHE_LINE) struct ring answered;
     _Atomic uint64_t lookups, lookups_per_s, lookup_ns, second_ns;
     uint64_t second_lookups, second_calls, second_wait_ns; /* since second_ns */
     _Atomic uint64_t unseen_ns;                            /* no event up to `unseen` is later */
@@ -191,7 +191,7 @@ struct dedupe {
     bool cold;             /* reads take long: the disk is asked for many at a time */
     unsigned active_n, active_at;
     struct lookup *active[LOOKUPS]; /* taken from the ring */
-    _Alignas(CACHE_LINE) uint8_t page[2 * RUN_PAGE_BYTES];
+    alignas(CACHE_LINE) uint8_t page[2 * RUN_PAGE_BYTES];
 };
 
 /* The set has no run for the entries up to this index. */

@@ -482,7 +482,7 @@ static void ask_filters(struct dedupe *d, const struct run_set *s, struct key128
 int dedupe_find(struct dedupe *d, struct key128 key, struct dedupe_place *ret,
                 uint64_t *ret_timestamp_ns)
 {
-    _Alignas(64) uint8_t page[RUN_PAGE_BYTES];
+    alignas(64) uint8_t page[RUN_PAGE_BYTES];
     enum run_answer answer[MANIFEST_RUNS_MAX];
     struct run_set *s = runs_hold(d);
     const uint64_t held = atomic_load_explicit(&d->first, memory_order_acquire);

@@ -13,7 +13,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
 #include <unistd.h>
@@ -32,18 +31,18 @@ struct file {
     struct manifest manifest;
     uint8_t room[MANIFEST_PAGE];
 };
-_Static_assert(sizeof(struct manifest_run) == 32, "stored");
-_Static_assert(offsetof(struct manifest, run) == 24, "stored");
+static_assert(sizeof(struct manifest_run) == 32, "stored");
+static_assert(offsetof(struct manifest, run) == 24, "stored");
 
 /* The end of the last page. */
 struct tail {
     uint64_t first_index, first_told;
     uint32_t crc;
 } __attribute__((packed));
-_Static_assert(sizeof(struct tail) == 20, "stored");
+static_assert(sizeof(struct tail) == 20, "stored");
 /* Files of earlier releases have only the CRC there. The number of pages is the same. */
-_Static_assert(offsetof(struct file, manifest.run) % sizeof(struct manifest_run) == 8,
-               "24 bytes are always left in the last page");
+static_assert(offsetof(struct file, manifest.run) % sizeof(struct manifest_run) == 8,
+              "24 bytes are always left in the last page");
 
 static size_t file_bytes(uint32_t runs)
 {
@@ -52,10 +51,10 @@ static size_t file_bytes(uint32_t runs)
 
     return (bytes + MANIFEST_PAGE - 1) / MANIFEST_PAGE * MANIFEST_PAGE;
 }
-_Static_assert(sizeof(struct file) >= offsetof(struct file, manifest.run) +
-                                          MANIFEST_RUNS_MAX * sizeof(struct manifest_run) +
-                                          MANIFEST_PAGE,
-               "it has room for the last page");
+static_assert(sizeof(struct file) >= offsetof(struct file, manifest.run) +
+                                         MANIFEST_RUNS_MAX * sizeof(struct manifest_run) +
+                                         MANIFEST_PAGE,
+              "it has room for the last page");
 
 static bool manifest_is_sound(const struct manifest *m)
 {

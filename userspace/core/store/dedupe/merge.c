@@ -29,7 +29,7 @@
 #define LARGE_SHARE      16u /* a larger merge has at most 1 / LARGE_SHARE of all keys */
 /* Keys to be read for each new one: five by passes, one by each merge, and some to spare. */
 #define KEYS_OWED 16
-_Static_assert(RUNS_WANTED > LARGE_SHARE * MERGE_INPUTS_MIN, "runs of average size can be merged");
+static_assert(RUNS_WANTED > LARGE_SHARE * MERGE_INPUTS_MIN, "runs of average size can be merged");
 
 /* --- which --------------------------------------------------------------------------------------
  */

@@ -34,7 +34,7 @@
 
 #define CURSOR_AHEAD_PAGES   128u
 #define CURSOR_AHEAD_ENTRIES 2u
-_Static_assert(CURSOR_AHEAD_PAGES % RUN_CURSOR_PAGES == 0, "reads meet it");
+static_assert(CURSOR_AHEAD_PAGES % RUN_CURSOR_PAGES == 0, "reads meet it");
 
 uint64_t run_pages(const struct run *r)
 {

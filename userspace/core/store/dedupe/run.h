@@ -15,7 +15,6 @@
 #define SLUICE_STORE_DEDUPE_RUN_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -121,7 +120,7 @@ struct run_cursor {
     uint32_t at, entries;      /* within the page, and of it */
     uint32_t page_at;          /* within buf */
     uint32_t pages_crc;
-    _Alignas(64) uint8_t buf[RUN_CURSOR_PAGES * RUN_PAGE_BYTES];
+    alignas(64) uint8_t buf[RUN_CURSOR_PAGES * RUN_PAGE_BYTES];
 };
 int run_cursor_init(struct run_cursor *c, const struct run *r);
 int run_cursor_next(struct run_cursor *c);
@@ -135,8 +134,8 @@ struct run_writer {
     uint32_t directory_next;
     struct entry before;
     struct file_pace pace;
-    _Alignas(64) uint8_t pages[RUN_WRITER_PAGES * RUN_PAGE_BYTES];
-    _Alignas(64) struct filter_page filter[RUN_FILTER_PAGES];
+    alignas(64) uint8_t pages[RUN_WRITER_PAGES * RUN_PAGE_BYTES];
+    alignas(64) struct filter_page filter[RUN_FILTER_PAGES];
 };
 
 /* Starts `<seq>.tmp` for at most count_max (> 0) entries, with its space allocated; r is the

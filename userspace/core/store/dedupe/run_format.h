@@ -22,9 +22,9 @@ struct run_header {
     uint8_t zeros[RUN_CRC_OFFSET - 16 - sizeof(struct run_info) - sizeof(struct run_times)];
     uint32_t crc;
 };
-_Static_assert(sizeof(struct run_info) == 72, "stored");
-_Static_assert(sizeof(struct run_times) == 24 + 8 * RUN_TIME_WORDS, "stored");
-_Static_assert(sizeof(struct run_header) == RUN_PAGE_BYTES, "stored");
+static_assert(sizeof(struct run_info) == 72, "stored");
+static_assert(sizeof(struct run_times) == 24 + 8 * RUN_TIME_WORDS, "stored");
+static_assert(sizeof(struct run_header) == RUN_PAGE_BYTES, "stored");
 
 struct run_page {
     struct entry entry[RUN_PAGE_ENTRIES];
@@ -32,7 +32,7 @@ struct run_page {
     uint64_t seq, page;
     uint32_t count, crc;
 };
-_Static_assert(sizeof(struct run_page) == RUN_PAGE_BYTES, "stored");
+static_assert(sizeof(struct run_page) == RUN_PAGE_BYTES, "stored");
 
 static inline uint64_t run_pages_offset(const struct run *r)
 {

@@ -365,7 +365,7 @@ bool table_remove(struct table *t, const struct entry *e)
     stash_take(t, (struct stashed *)at);
     return true;
 }
-_Static_assert(offsetof(struct stashed, entry) == 0, "one is the other");
+static_assert(offsetof(struct stashed, entry) == 0, "one is the other");
 
 void table_cover(struct table *t, uint64_t index)
 {

@@ -20,7 +20,6 @@
 #ifndef SLUICE_STORE_DEDUPE_TABLE_H
 #define SLUICE_STORE_DEDUPE_TABLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #ifdef __SSE2__
@@ -45,7 +44,7 @@ struct bucket {
     uint32_t held;
     struct entry entry[BUCKET_ENTRIES];
 };
-_Static_assert(sizeof(struct bucket) == 11 * 64, "the first cache line is all but the entries");
+static_assert(sizeof(struct bucket) == 11 * 64, "the first cache line is all but the entries");
 
 struct stashed {
     struct entry entry;

@@ -16,8 +16,8 @@
 #define PERMANENT_NS (30 * NS_PER_S) /* less than the minute for which the alert SluiceGap waits */
 #define PAGE         (sizeof((sluice_v1_GapsResponse *)0)->gaps / sizeof(sluice_v1_GapEntry))
 
-_Static_assert(PAGE == sizeof((sluice_v1_GapsResponse *)0)->runs / sizeof(sluice_v1_RunEntry),
-               "admin.options");
+static_assert(PAGE == sizeof((sluice_v1_GapsResponse *)0)->runs / sizeof(sluice_v1_RunEntry),
+              "admin.options");
 
 /* A loss that goes on is one gap that grows, so the gap's end has to be old, too. An end far in the
  * future comes from a wrong clock, and is no reason to wait. */

@@ -12,9 +12,9 @@
 
 #define WIDE_JOINS 128u /* at once, because each search for gaps to join reads the whole table */
 
-_Static_assert(CLUSTER_GAPS_MAX > CLUSTER_ALL_RUNS_MAX &&
-                   CLUSTER_NARROW_GAPS_MAX > CLUSTER_RUNS_MAX + CLUSTER_NARROW_STREAMS_MAX,
-               "a full table has gaps to join");
+static_assert(CLUSTER_GAPS_MAX > CLUSTER_ALL_RUNS_MAX &&
+                  CLUSTER_NARROW_GAPS_MAX > CLUSTER_RUNS_MAX + CLUSTER_NARROW_STREAMS_MAX,
+              "a full table has gaps to join");
 
 uint32_t missing_find(const struct cluster_gaps *g, uint64_t run_id, uint64_t number)
 {

@@ -447,7 +447,7 @@ size_t streams_entry(const sluice_v1_FeedReport *report, size_t bytes, struct ga
     const size_t at = bytes ?: sizeof entry->head;
     pb_ostream_t out = pb_ostream_from_buffer((uint8_t *)entry + at, sizeof *entry - at);
 
-    _Static_assert(sluice_v1_FeedReport_size + 2 <= sizeof entry->range, "wire.options");
+    static_assert(sluice_v1_FeedReport_size + 2 <= sizeof entry->range, "wire.options");
     entry->head = (struct gaps_head){ .version = GAPS_VERSION, .kind = GAPS_REPORT };
     if (!pb_encode_ex(&out, sluice_v1_FeedReport_fields, report, PB_ENCODE_DELIMITED))
         return 0;

@@ -11,8 +11,8 @@
 
 #define KIND(name) sluice_v1_RuleChange_Kind_##name
 
-_Static_assert(CLUSTER_FORMATS_BYTES == CLUSTER_SCHEMAS_BYTES, "one limit for both lists");
-_Static_assert(SCHEMA_BYTES_MAX < sizeof((sluice_v1_RuleChange *)0)->definition, "a schema fits");
+static_assert(CLUSTER_FORMATS_BYTES == CLUSTER_SCHEMAS_BYTES, "one limit for both lists");
+static_assert(SCHEMA_BYTES_MAX < sizeof((sluice_v1_RuleChange *)0)->definition, "a schema fits");
 
 bool formats_have_room(const char *list, size_t list_bytes, const char *name, size_t bytes)
 {

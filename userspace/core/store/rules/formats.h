@@ -14,7 +14,6 @@
 #ifndef SLUICE_STORE_RULES_FORMATS_H
 #define SLUICE_STORE_RULES_FORMATS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "cluster/rules.h"

@@ -8,14 +8,14 @@
 
 #include "proto/node.pb.h"
 
-_Static_assert(RULE_ENTRY_BYTES_MAX == sizeof((sluice_v1_NodeRequest *)0)->body.rules.bytes,
-               "node.options");
-_Static_assert(sluice_v1_RuleHead_size + sluice_v1_RuleChange_size + 8 <= RULE_ENTRY_BYTES_MAX,
-               "every change fits");
-_Static_assert(sluice_v1_RuleHead_size + sluice_v1_RuleHistory_size + sluice_v1_RuleStep_size +
-                       sluice_v1_RuleLink_size + 16 <=
-                   RULE_ENTRY_BYTES_MAX,
-               "every step fits with its history");
+static_assert(RULE_ENTRY_BYTES_MAX == sizeof((sluice_v1_NodeRequest *)0)->body.rules.bytes,
+              "node.options");
+static_assert(sluice_v1_RuleHead_size + sluice_v1_RuleChange_size + 8 <= RULE_ENTRY_BYTES_MAX,
+              "every change fits");
+static_assert(sluice_v1_RuleHead_size + sluice_v1_RuleHistory_size + sluice_v1_RuleStep_size +
+                      sluice_v1_RuleLink_size + 16 <=
+                  RULE_ENTRY_BYTES_MAX,
+              "every step fits with its history");
 
 static const pb_msgdesc_t *const fields[] = {
     [PART_HEAD] = sluice_v1_RuleHead_fields,         [PART_CHANGE] = sluice_v1_RuleChange_fields,

@@ -8,7 +8,6 @@
 #define SLUICE_STORE_RULE_ENTRY_H
 
 #include <pb.h>
-#include <stdbool.h>
 
 #include "base/protobuf/wire.h"
 #include "proto/rule.pb.h"

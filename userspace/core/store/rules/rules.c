@@ -155,8 +155,8 @@ unsigned rule_duration_bucket(uint64_t ns)
 
 void rule_counts_add_execution(sluice_v1_RuleCounts *to, bool succeeded, uint64_t ns)
 {
-    _Static_assert(sizeof to->execution_durations == (RULE_DURATIONS + 1) * sizeof ns,
-                   "rule.options");
+    static_assert(sizeof to->execution_durations == (RULE_DURATIONS + 1) * sizeof ns,
+                  "rule.options");
     to->executions_succeeded += succeeded;
     to->executions_failed += !succeeded;
     to->execution_sum_us += ns / NS_PER_US;

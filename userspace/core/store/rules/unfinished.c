@@ -16,8 +16,8 @@
 
 #define MARK_BYTES_MAX 14u
 
-_Static_assert(CLUSTER_UNFINISHED_BYTES == sizeof((sluice_v1_RuleProgress *)0)->unfinished.bytes,
-               "rule.options");
+static_assert(CLUSTER_UNFINISHED_BYTES == sizeof((sluice_v1_RuleProgress *)0)->unfinished.bytes,
+              "rule.options");
 
 struct mark {
     uint64_t place;

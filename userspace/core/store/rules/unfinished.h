@@ -17,8 +17,6 @@
 #ifndef SLUICE_STORE_RULES_UNFINISHED_H
 #define SLUICE_STORE_RULES_UNFINISHED_H
 
-#include <stdbool.h>
-
 #include "cluster/rules.h"
 
 /* It begins as zeros and `to`, which has CLUSTER_UNFINISHED_BYTES. */

@@ -24,17 +24,17 @@
 #include "store/state/marks.h"
 #include "store/state/saved.h"
 
-_Static_assert((int)DEDUPE_NEW == (int)VERDICT_COMMITTED, "verdicts are stored as they come");
-_Static_assert((int)DEDUPE_DUPLICATE == (int)VERDICT_DUPLICATE, "verdicts are stored as they come");
-_Static_assert((int)DEDUPE_UNKNOWN == (int)VERDICT_REFUSED, "verdicts are stored as they come");
-_Static_assert((int)DEDUPE_CONFLICT == (int)VERDICT_CONFLICT, "verdicts are stored as they come");
-_Static_assert(BLOCK_EVENTS_MAX <= DEDUPE_EVENTS_MAX, "a block is admitted by one call");
-_Static_assert(CLUSTER_LOOKUPS_MAX <= DEDUPE_LOOKUPS_MAX, "as many can wait as are given");
-_Static_assert(sizeof((sluice_v1_Setting *)0)->key == SETTINGS_KEY_BYTES &&
-                   sizeof((sluice_v1_Setting *)0)->value >= SETTINGS_VALUE_BYTES,
-               "entry.options");
-_Static_assert(SETTINGS_LINES_MAX + WITHDRAWN_MAX <= CLUSTER_SETTINGS_MAX,
-               "a checkpoint holds every setting");
+static_assert((int)DEDUPE_NEW == (int)VERDICT_COMMITTED, "verdicts are stored as they come");
+static_assert((int)DEDUPE_DUPLICATE == (int)VERDICT_DUPLICATE, "verdicts are stored as they come");
+static_assert((int)DEDUPE_UNKNOWN == (int)VERDICT_REFUSED, "verdicts are stored as they come");
+static_assert((int)DEDUPE_CONFLICT == (int)VERDICT_CONFLICT, "verdicts are stored as they come");
+static_assert(BLOCK_EVENTS_MAX <= DEDUPE_EVENTS_MAX, "a block is admitted by one call");
+static_assert(CLUSTER_LOOKUPS_MAX <= DEDUPE_LOOKUPS_MAX, "as many can wait as are given");
+static_assert(sizeof((sluice_v1_Setting *)0)->key == SETTINGS_KEY_BYTES &&
+                  sizeof((sluice_v1_Setting *)0)->value >= SETTINGS_VALUE_BYTES,
+              "entry.options");
+static_assert(SETTINGS_LINES_MAX + WITHDRAWN_MAX <= CLUSTER_SETTINGS_MAX,
+              "a checkpoint holds every setting");
 
 #define HASH_AHEAD_BYTES 2048u
 
@@ -147,7 +147,7 @@ static void tell_late(struct store *s)
 static struct dedupe_events events_of(const struct block_desc *desc, const uint64_t *content,
                                       size_t n)
 {
-    _Static_assert(DESC_RETRY == DEDUPE_RETRY, "the flags are given as they are");
+    static_assert(DESC_RETRY == DEDUPE_RETRY, "the flags are given as they are");
     return (struct dedupe_events){ &desc->key, &desc->timestamp_ns, sizeof *desc, content,
                                    n,          &desc->session_flags };
 }
@@ -413,7 +413,7 @@ static void store_withdraw(void *arg, const struct block *b)
     struct store *s = arg;
     struct dedupe_events events = events_of(b->desc, b->content, b->events);
 
-    _Static_assert(sizeof b->verdict[0] == 1, "verdicts are given as they are");
+    static_assert(sizeof b->verdict[0] == 1, "verdicts are given as they are");
     assert(b->index > 0 && b->accepted > 0);
     dedupe_withdraw(s->dedupe, &events, b->verdict, b->index);
 }
@@ -543,7 +543,7 @@ static void store_save(void *arg, struct cluster_checkpoint *c)
     sluice_v1_Checkpoint *m = &c->message;
     struct store *s = arg;
 
-    _Static_assert(STORE_HISTORY_MAX == sizeof m->history / sizeof m->history[0], "entry.options");
+    static_assert(STORE_HISTORY_MAX == sizeof m->history / sizeof m->history[0], "entry.options");
 #ifdef PLANT_WITHDRAWN_NOT_SAVED
     saved_put_settings(c, &s->settings, NULL);
 #else

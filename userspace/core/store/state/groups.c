@@ -10,7 +10,7 @@
 
 #define KIND(name) sluice_v1_PositionChange_Kind_##name
 
-_Static_assert(POSITIONS_SHARES_MAX <= 64, "a set of shares is one word");
+static_assert(POSITIONS_SHARES_MAX <= 64, "a set of shares is one word");
 
 static bool is_in_use(const sluice_v1_NamedPosition *at)
 {

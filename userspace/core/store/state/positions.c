@@ -15,12 +15,12 @@
 
 #define KIND(name) sluice_v1_PositionChange_Kind_##name
 
-_Static_assert(sizeof((sluice_v1_PositionChange *)0)->name ==
-                       sizeof((sluice_v1_NamedPosition *)0)->name &&
-                   sizeof((sluice_v1_PositionChange *)0)->holder ==
-                       sizeof((sluice_v1_NamedPosition *)0)->holder &&
-                   sizeof((sluice_v1_PositionChange *)0)->member_name == MEMBER_NAME_MAX + 1,
-               "entry.options");
+static_assert(sizeof((sluice_v1_PositionChange *)0)->name ==
+                      sizeof((sluice_v1_NamedPosition *)0)->name &&
+                  sizeof((sluice_v1_PositionChange *)0)->holder ==
+                      sizeof((sluice_v1_NamedPosition *)0)->holder &&
+                  sizeof((sluice_v1_PositionChange *)0)->member_name == MEMBER_NAME_MAX + 1,
+              "entry.options");
 
 /* An entry that is being applied. */
 struct applying {

@@ -22,7 +22,6 @@
 #ifndef SLUICE_STORE_STATE_POSITIONS_H
 #define SLUICE_STORE_STATE_POSITIONS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

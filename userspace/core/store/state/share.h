@@ -5,7 +5,6 @@
 #ifndef SLUICE_STORE_STATE_SHARE_H
 #define SLUICE_STORE_STATE_SHARE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define STORE_SHARE_PERCENT 25u

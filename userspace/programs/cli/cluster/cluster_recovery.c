@@ -438,7 +438,7 @@ int cluster_reconcile(const struct cluster_options *o)
     struct admin_request r = { .which = ADMIN_RECOVERY,
                                .recovery.kind = sluice_v1_RecoveryRequest_Kind_RECONCILE };
 
-    _Static_assert(sizeof r.recovery.divert == MISREAD_DIVERT_BYTES, "a valid list fits");
+    static_assert(sizeof r.recovery.divert == MISREAD_DIVERT_BYTES, "a valid list fits");
     if (o->divert != NULL && !misread_divert_is_valid(o->divert))
         return cli_usage(MISREAD_DIVERT_USAGE);
     strcpy(r.recovery.divert, o->divert ?: "");

@@ -8,7 +8,6 @@
 #define SLUICE_CLI_COMMON_CLI_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/json/json_times.h"

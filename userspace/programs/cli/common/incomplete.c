@@ -8,7 +8,7 @@
 #include "cli/common/cli.h"
 #include "cluster/disk/tiers.h"
 
-static _Thread_local char last_error[1024];
+static thread_local char last_error[1024];
 static json_t *finding;
 static bool wants_json, has_document;
 

@@ -15,7 +15,6 @@
 
 #include <jansson.h>
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The error that was reported last is the problem. Only the first call counts. Returns

@@ -10,7 +10,6 @@
 #ifndef SLUICE_CLI_COMMON_TIMES_H
 #define SLUICE_CLI_COMMON_TIMES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cli/common/options.h"

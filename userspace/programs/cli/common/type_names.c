@@ -24,7 +24,7 @@ static const char *(*find_name)(unsigned type);
 static struct settings known;
 static uint64_t asked_ns, schemas_asked_ns; /* 0: never */
 static bool are_schemas_due;
-static _Thread_local bool is_asking_thread;
+static thread_local bool is_asking_thread;
 
 /* A setting that this version does not know is refused here, and says nothing about types. */
 static int take_type(void *settings, const sluice_v1_SettingEntry *e)

@@ -19,7 +19,7 @@
 #define ZONE_LABEL      "topology.kubernetes.io/zone"
 #define MEMORY_LIMIT    "2Gi" /* enough for full speed */
 
-_Static_assert(1 + 4 + NAMES_MAX <= CERTIFICATE_HOSTS_MAX, "the host, a Service, and the user's");
+static_assert(1 + 4 + NAMES_MAX <= CERTIFICATE_HOSTS_MAX, "the host, a Service, and the user's");
 
 /* The selectors use the first three, and can never change. */
 static const char own_labels[] = "app|node|region|app.kubernetes.io/name|"

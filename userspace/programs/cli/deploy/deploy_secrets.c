@@ -400,7 +400,7 @@ static json_t *keys_read(struct folder *f, const char *file)
     EACH_LINE (line, bytes, json_string_value(text) ?: "") {
         char name[CONFIG_NAME_BYTES], mark[sizeof NO_MARK];
 
-        _Static_assert(sizeof name == 64, "as in the formats of sscanf()");
+        static_assert(sizeof name == 64, "as in the formats of sscanf()");
         if (bytes == 0)
             continue;
         if (sscanf(line, "%63s %16[0-9a-f]", name, mark) != 2 || strlen(mark) != strlen(NO_MARK) ||

@@ -46,8 +46,8 @@ int dev_nodes_find_program(struct dev_cluster *c)
                      bin, sbin);
 }
 
-static _Noreturn void exec_node(const struct dev_cluster *c, const struct dev_node *n,
-                                pid_t supervisor, int output, int log)
+[[noreturn]] static void exec_node(const struct dev_cluster *c, const struct dev_node *n,
+                                   pid_t supervisor, int output, int log)
 {
     sigset_t none;
 

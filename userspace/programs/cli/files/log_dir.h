@@ -9,7 +9,6 @@
 #define SLUICE_CLI_FILES_LOG_DIR_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define LOG_DIR_HELP                                                                               \

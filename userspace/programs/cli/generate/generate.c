@@ -13,7 +13,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -429,7 +428,7 @@ static ssize_t exact_size_fit(struct generate *g, uint64_t n, struct detail *d, 
 
 /* --- events --------------------------------------------------------------------------------- */
 
-_Static_assert(GENERATE_SYMBOLS_MAX <= LETTERS * LETTERS * LETTERS, "three letters are enough");
+static_assert(GENERATE_SYMBOLS_MAX <= LETTERS * LETTERS * LETTERS, "three letters are enough");
 
 /* Writes AA~, AB~, ..., ZZ~, and then BAA~, BAB~, ... */
 static uint8_t *symbol_put(uint8_t *to, uint64_t symbol, size_t dots)

@@ -12,7 +12,6 @@
 #ifndef SLUICE_CLI_LOAD_KEPT_EVENTS_H
 #define SLUICE_CLI_LOAD_KEPT_EVENTS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
 #ifndef SLUICE_CLI_LOAD_PARQUET_TEXT_H
 #define SLUICE_CLI_LOAD_PARQUET_TEXT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,9 +11,9 @@
 
 #define PRICED_ROWS 1024u /* only the prices of so many first rows count, which saves time */
 
-_Static_assert(READING_FIRST_SAMPLES + READING_SPREAD_SAMPLES + 1 <=
-                   pb_arraysize(sluice_v1_LoadQuestion, samples),
-               "wire.options");
+static_assert(READING_FIRST_SAMPLES + READING_SPREAD_SAMPLES + 1 <=
+                  pb_arraysize(sluice_v1_LoadQuestion, samples),
+              "wire.options");
 
 static unsigned log2_of(uint64_t n) { return 63 - (unsigned)__builtin_clzll(n); }
 

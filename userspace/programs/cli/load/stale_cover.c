@@ -137,7 +137,7 @@ static sluice_v1_WithdrawalScope scope_make(const struct cover_search *s, size_t
 /* Limits the query to the scope's times and types, and to its symbol if it has one. */
 static void scope_apply(sluice_v1_QueryRequest *q, const sluice_v1_WithdrawalScope *scope)
 {
-    _Static_assert(sizeof q->types >= sizeof scope->types, "admin.options");
+    static_assert(sizeof q->types >= sizeof scope->types, "admin.options");
     q->from_ns = scope->from_ns;
     q->to_ns = scope->to_ns;
     q->types_count = scope->types_count;

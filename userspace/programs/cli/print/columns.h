@@ -11,7 +11,6 @@
 #ifndef SLUICE_CLI_PRINT_COLUMNS_H
 #define SLUICE_CLI_PRINT_COLUMNS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

@@ -4,8 +4,6 @@
 #ifndef SLUICE_CLI_PRINT_EVENT_LINE_H
 #define SLUICE_CLI_PRINT_EVENT_LINE_H
 
-#include <stdbool.h>
-
 #include "net/admin_frame.h"
 
 /* Returns CLI_OK, or an exit code after an error message on stderr. */

@@ -7,7 +7,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -165,7 +164,7 @@ static char *name_put(char *to, const char *snake)
     } cache[1024];
     struct json_name *name = &cache[(uintptr_t)snake % (sizeof cache / sizeof *cache)];
 
-    _Static_assert(sizeof name->text <= JSON_SLACK_BYTES, "it is copied whole");
+    static_assert(sizeof name->text <= JSON_SLACK_BYTES, "it is copied whole");
     if (name->snake != snake) {
         name->snake = snake;
         form_camel(char_put(name->text, '"'), snake);

@@ -8,7 +8,6 @@
 #ifndef SLUICE_CLI_PRINT_QUICK_DECODE_H
 #define SLUICE_CLI_PRINT_QUICK_DECODE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,7 +11,6 @@
 #ifndef SLUICE_CLI_PRINT_SCREEN_H
 #define SLUICE_CLI_PRINT_SCREEN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Clears the terminal. Does nothing if stdout is none, or if a picture is not to be replaced. */

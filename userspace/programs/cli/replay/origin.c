@@ -11,7 +11,7 @@
 #include "cluster/copy/copy.h"
 #include "query/answer/live.h"
 
-_Static_assert(ORIGIN_ID_BYTES == COPY_LOG_ID_BYTES, "the same id");
+static_assert(ORIGIN_ID_BYTES == COPY_LOG_ID_BYTES, "the same id");
 
 int origin_fix_end(struct query_options *q, bool is_saved)
 {

@@ -29,9 +29,9 @@
 #define EVENT_HEAD   4u
 #define ROOM_BYTES   (EVENT_JSON_BYTES_MAX + 1)
 
-_Static_assert(BATCH_BYTES + UINT16_MAX + EVENT_HEAD + TAIL_BYTES < 1u << 21, "three bytes");
-_Static_assert(ROOM_BYTES > LENGTH_BYTES + EVENT_HEAD + UINT16_MAX + TAIL_BYTES,
-               "the longest event");
+static_assert(BATCH_BYTES + UINT16_MAX + EVENT_HEAD + TAIL_BYTES < 1u << 21, "three bytes");
+static_assert(ROOM_BYTES > LENGTH_BYTES + EVENT_HEAD + UINT16_MAX + TAIL_BYTES,
+              "the longest event");
 
 struct target_file {
     struct target target;

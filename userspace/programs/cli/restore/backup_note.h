@@ -10,7 +10,6 @@
 #ifndef SLUICE_CLI_RESTORE_BACKUP_NOTE_H
 #define SLUICE_CLI_RESTORE_BACKUP_NOTE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/hash.h"

@@ -10,7 +10,6 @@
 #define SLUICE_CLI_RESTORE_COPY_DIR_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 #include "cluster/copy/copy.h"
 

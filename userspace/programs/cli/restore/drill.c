@@ -126,7 +126,7 @@ struct told {
 
 static void note_record(void *arg, const struct pack_record *p)
 {
-    static _Thread_local size_t own; /* the stretch that this thread has added last */
+    static thread_local size_t own; /* the stretch that this thread has added last */
     struct told *t = arg;
     const struct log_record *r = &p->record;
     struct stretch s = { r->index, r->index, .time_ns = r->time_ns };

@@ -146,7 +146,7 @@ static int take_retry(void *s, const char *name, const char *value)
     return valid_if(take_real(s, name, value) == 0 && *(double *)s <= 86400);
 }
 
-_Static_assert(SLUICE_REGION == SLUICE_QUORUM + 1, "the choices of --durability");
+static_assert(SLUICE_REGION == SLUICE_QUORUM + 1, "the choices of --durability");
 
 #define FLAG_STRUCT struct send_options
 static const struct flag flags[] = {

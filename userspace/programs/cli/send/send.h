@@ -36,7 +36,6 @@
 #define SLUICE_CLI_SEND_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

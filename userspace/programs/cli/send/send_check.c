@@ -38,7 +38,7 @@ struct kept_record {
     uint32_t ends_line : 1; /* no other event follows on its line */
 };
 
-_Static_assert(sizeof(struct kept_record) == 8 && SEND_EVENT_BYTES_MAX <= UINT16_MAX, "");
+static_assert(sizeof(struct kept_record) == 8 && SEND_EVENT_BYTES_MAX <= UINT16_MAX, "");
 
 /* What parsing would have changed in struct send_events. */
 struct kept_counts {

@@ -323,7 +323,7 @@ void send_batch_suffix(struct send_batch *batch, size_t i, uint8_t *event, size_
 {
     const size_t id_bytes = event[id_at - 1], id_end = id_at + id_bytes, more = strlen(suffix);
 
-    _Static_assert(SEND_ID_BYTES_MAX < 128, "an id's length is one byte");
+    static_assert(SEND_ID_BYTES_MAX < 128, "an id's length is one byte");
     assert(id_bytes + more <= SEND_ID_BYTES_MAX && id_end <= batch->event_bytes[i]);
     memmove(event + id_end + more, event + id_end, batch->event_bytes[i] - id_end);
     memcpy(event + id_end, suffix, more);

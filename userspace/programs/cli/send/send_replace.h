@@ -59,7 +59,7 @@ static inline bool send_replace_has_stale(const struct comparison *found)
 
 static inline int send_replace_exit(int cli_exit)
 {
-    _Static_assert((int)CLI_USAGE == SEND_USAGE && (int)CLI_UNREACHABLE == SEND_UNREACHABLE, "");
+    static_assert((int)CLI_USAGE == SEND_USAGE && (int)CLI_UNREACHABLE == SEND_UNREACHABLE, "");
     return cli_exit == CLI_REFUSED ? SEND_SOME_REFUSED : cli_exit;
 }
 

@@ -9,7 +9,6 @@
 #ifndef SLUICE_CLI_SEND_ROLLBACK_H
 #define SLUICE_CLI_SEND_ROLLBACK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct sluice_receipt;

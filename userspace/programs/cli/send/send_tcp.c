@@ -221,7 +221,7 @@ static void on_state(void *arg, int connected, const char *sentence)
 
 /* --- on the caller's ------------------------------------------------------------------------ */
 
-static int unreachable(struct send_tcp *t, const char *what)
+static int give_up(struct send_tcp *t, const char *what)
 {
     if (t->given_up) /* that was reported before */
         return t->lacks_leader ? SEND_SOME_REFUSED : SEND_UNREACHABLE;
@@ -286,14 +286,14 @@ static int wait_connected(struct send_tcp *t)
     if (connection_wait(t))
         return 0;
     if (send_is_interrupted())
-        return unreachable(t, "interrupted before it was connected");
+        return give_up(t, "interrupted before it was connected");
     /* The client does not report a connection that has not timed out yet. */
     pthread_mutex_lock(&t->mutex);
     if (!t->sentence[0])
         snprintf(t->sentence, sizeof(t->sentence), "%s: no answer in %.3g s", t->options->address,
                  t->options->connect_timeout_s);
     pthread_mutex_unlock(&t->mutex);
-    return unreachable(t, "cannot connect");
+    return give_up(t, "cannot connect");
 }
 
 static int client_open(struct send_tcp *t)
@@ -699,9 +699,9 @@ int send_tcp_batch(struct send_tcp *t, const struct send_batch *batch)
         return 0;
     }
     if (rc == 0 || rc == -EAGAIN)
-        return unreachable(t, "the connection is lost");
+        return give_up(t, "the connection is lost");
     if (rc == -EACCES || rc == -EPROTO)
-        return unreachable(t, "refused for good");
+        return give_up(t, "refused for good");
     fprintf(stderr, "sluice: a batch of %zu events, %zu bytes: %s\n", batch->n, batch->bytes,
             strerror(-rc));
     return SEND_SOME_REFUSED;
@@ -728,7 +728,7 @@ int send_tcp_settle(struct send_tcp *t)
     for (int rc;
          (rc = sluice_flush(t->client, SEND_WAIT_MS)) == -ETIMEDOUT || t->check.is_recalled;) {
         if (t->given_up || is_lost(t, NULL) || (rc == 0 && recalled_send(t, 0) < 0))
-            return unreachable(t, "the connection is lost");
+            return give_up(t, "the connection is lost");
         trade_check_tend(&t->check, false);
         if (!send_is_interrupted())
             continue;
@@ -741,7 +741,7 @@ int send_tcp_settle(struct send_tcp *t)
     }
     /* A batch that was queued during the retries of refused credentials fails like a later one. */
     if (t->has_late_batch && sluice_failed(t->client) == -EACCES && missing_count(t) > 0)
-        return unreachable(t, "refused for good");
+        return give_up(t, "refused for good");
     return 0;
 }
 

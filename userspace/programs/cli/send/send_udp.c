@@ -50,7 +50,7 @@
 #define BURST_SILENT_NS (100 * NS_PER_MS)
 #define TICK_NS         (2 * NS_PER_MS)
 #define IDLE_NS         (100 * NS_PER_MS) /* the tick while only names need tending */
-_Static_assert(BURST_DATAGRAMS <= UDP_HELD, "a burst is one flush");
+static_assert(BURST_DATAGRAMS <= UDP_HELD, "a burst is one flush");
 
 /* A datagram without a final receipt. */
 struct waiting {

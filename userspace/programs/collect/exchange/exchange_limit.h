@@ -10,7 +10,6 @@
 #ifndef SLUICE_COLLECT_EXCHANGE_EXCHANGE_LIMIT_H
 #define SLUICE_COLLECT_EXCHANGE_EXCHANGE_LIMIT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct exchange;

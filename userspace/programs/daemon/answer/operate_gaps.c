@@ -15,8 +15,8 @@
 
 #define ACCEPT_NS (10 * NS_PER_S)
 
-_Static_assert(sizeof(struct gaps_entry) <= sizeof((sluice_v1_NodeRequest *)0)->body.gaps.bytes,
-               "node.options");
+static_assert(sizeof(struct gaps_entry) <= sizeof((sluice_v1_NodeRequest *)0)->body.gaps.bytes,
+              "node.options");
 
 /* A question for the cluster thread. */
 struct question {
@@ -52,7 +52,7 @@ static void feeds_run(void *arg)
     const struct cluster_gaps *g = store_gaps(q->p->store);
     sluice_v1_StatusResponse *ret = q->ret;
 
-    _Static_assert(sizeof ret->feeds == sizeof g->feed, "admin.options");
+    static_assert(sizeof ret->feeds == sizeof g->feed, "admin.options");
     ret->feeds_count = (pb_size_t)g->feeds;
     memcpy(ret->feeds, g->feed, g->feeds * sizeof g->feed[0]);
 }

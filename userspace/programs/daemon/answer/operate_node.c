@@ -151,7 +151,7 @@ static void add_late_note(struct status_list *list, bool late, const struct ledg
 
 static void add_latency(sluice_v1_StatusResponse *r, const struct latency *l)
 {
-    _Static_assert(sizeof r->latency.events == sizeof l->n, "all places");
+    static_assert(sizeof r->latency.events == sizeof l->n, "all places");
     r->has_latency = true;
     r->latency.events_count = LATENCY_BOUNDS + 1;
     for (unsigned i = 0; i <= LATENCY_BOUNDS; i++)

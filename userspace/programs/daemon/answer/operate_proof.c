@@ -19,7 +19,7 @@
 #define SECOND_LOOKS   40 /* for the other region's signature, which follows the leader's */
 #define SECOND_LOOK_MS 50
 
-_Static_assert(TREE_WHY_BYTES <= ADMIN_ERROR_BYTES, "passed on");
+static_assert(TREE_WHY_BYTES <= ADMIN_ERROR_BYTES, "passed on");
 
 struct making {
     struct proof proof;

@@ -37,7 +37,7 @@ struct run {
 /* A file whose name finds no room is never covered, so its owner sends it. */
 static void add_name(sluice_v1_ReconcileRequest *q, const sluice_v1_Orphan *file)
 {
-    _Static_assert(sizeof *q->names == sizeof file->name, "a name fits");
+    static_assert(sizeof *q->names == sizeof file->name, "a name fits");
     for (pb_size_t i = 0; i < q->names_count; i++) {
         if (strcmp(q->names[i], file->name) == 0)
             return;

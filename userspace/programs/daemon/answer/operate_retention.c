@@ -38,9 +38,8 @@
 #define FOR_EVER_NS  (40000 * EXPIRY_DAY_NS)
 #define REPORT_NS    (3600 * NS_PER_S)
 
-_Static_assert(sizeof((sluice_v1_RetentionStatus *)0)->waits_for == RETENTION_NAMES_BYTES,
-               "copied");
-_Static_assert(CLUSTER_MEMBERS_MAX <= PLAN_DISKS_MAX, "a plan has room for each member's disk");
+static_assert(sizeof((sluice_v1_RetentionStatus *)0)->waits_for == RETENTION_NAMES_BYTES, "copied");
+static_assert(CLUSTER_MEMBERS_MAX <= PLAN_DISKS_MAX, "a plan has room for each member's disk");
 
 /* --- the plan --------------------------------------------------------------------------------- */
 

@@ -20,7 +20,7 @@
 
 #define HISTORY_CHANGES_MAX 2000u             /* in one response, however large they are */
 #define HISTORY_NS_MAX      (500 * NS_PER_MS) /* no other request is answered meanwhile */
-_Static_assert(SETTINGS_ERROR_BYTES <= ADMIN_ERROR_BYTES, "a refused setting's sentence is whole");
+static_assert(SETTINGS_ERROR_BYTES <= ADMIN_ERROR_BYTES, "a refused setting's sentence is whole");
 
 struct settings_call {
     struct pipeline *p;
@@ -144,12 +144,12 @@ static int older_changes(struct pipeline *p, uint64_t newest, admin_setting_fn e
     return e;
 }
 
-_Static_assert(HISTORY_CHANGES_MAX *(sluice_v1_SettingEntry_size + 8) < ADMIN_RESPONSE_BYTES_MAX,
-               "a listing is one response");
+static_assert(HISTORY_CHANGES_MAX * (sluice_v1_SettingEntry_size + 8) < ADMIN_RESPONSE_BYTES_MAX,
+              "a listing is one response");
 
 static int list_settings(void *arg, bool history, bool older, admin_setting_fn each, void *each_arg)
 {
-    static _Thread_local struct settings_call call; /* too large for a stack */
+    static thread_local struct settings_call call; /* too large for a stack */
     struct settings_each walk = { &call, each, each_arg, 0 };
     int e;
 
@@ -217,7 +217,7 @@ static int64_t set(struct settings_call *call, sluice_v1_Setting *change,
     const uint64_t epoch = cluster_epoch(call->p->cluster, UINT64_MAX);
     int64_t index = cluster_call(call->p->cluster, settings_run, call);
 
-    _Static_assert(LOG_ERROR_BYTES >= SETTINGS_ERROR_BYTES, "for both");
+    static_assert(LOG_ERROR_BYTES >= SETTINGS_ERROR_BYTES, "for both");
     if (withdrawn_is_key(change->key))
         return text_fail(sentence, LOG_ERROR_BYTES, -EINVAL,
                          "only `sluice withdraw` changes the withdrawals");

@@ -25,10 +25,10 @@
 #define CHANGE_NS (10 * NS_PER_S)
 #define LAGS_MS   3000u /* for one answer */
 
-_Static_assert(POSITIONS_SHARES_MAX <= SHARE_LAG_SHARES_MAX, "all shares are counted together");
-_Static_assert(POSITIONS_SHARES_MAX <= sizeof((sluice_v1_SubscriptionsResponse *)0)->subscriptions /
-                                           sizeof(sluice_v1_SubscriptionEntry),
-               "an answer has room for all shares of a name");
+static_assert(POSITIONS_SHARES_MAX <= SHARE_LAG_SHARES_MAX, "all shares are counted together");
+static_assert(POSITIONS_SHARES_MAX <= sizeof((sluice_v1_SubscriptionsResponse *)0)->subscriptions /
+                                          sizeof(sluice_v1_SubscriptionEntry),
+              "an answer has room for all shares of a name");
 
 struct known {
     const struct pipeline *p;

@@ -29,12 +29,12 @@
 #define REGION_NS (5 * NS_PER_S)
 #define LOOK_NS   (5 * NS_PER_MS) /* between two looks at the other region */
 
-_Static_assert((WITHDRAWN_MAX + 1) * (sluice_v1_Withdrawal_size + 3) <=
-                   pb_membersize(struct admin_rule_answer, data),
-               "the list is one response");
-_Static_assert(WITHDRAWN_TYPES_MAX <= QUERY_NAMES_MAX &&
-                   WITHDRAWN_SYMBOL_BYTES == INDEX_SYMBOL_BYTES,
-               "a scope is a query");
+static_assert((WITHDRAWN_MAX + 1) * (sluice_v1_Withdrawal_size + 3) <=
+                  pb_membersize(struct admin_rule_answer, data),
+              "the list is one response");
+static_assert(WITHDRAWN_TYPES_MAX <= QUERY_NAMES_MAX &&
+                  WITHDRAWN_SYMBOL_BYTES == INDEX_SYMBOL_BYTES,
+              "a scope is a query");
 
 /* A response that is being written. The head is encoded last, after the withdrawals. */
 struct response {

@@ -135,8 +135,8 @@ static void shadow_fill(struct pipeline *p, const struct ledger *run,
 
 static void on_xdp_status(void *arg, bool sources, sluice_v1_XdpStatusResponse *r)
 {
-    static _Thread_local struct xdp_counters ports[XDP_INTERFACES_MAX]; /* too large for a stack */
-    static _Thread_local struct ledger run;
+    static thread_local struct xdp_counters ports[XDP_INTERFACES_MAX]; /* too large for a stack */
+    static thread_local struct ledger run;
     struct pipeline *p = arg;
     uint32_t n = prefilter_ports(p->prefilter);
     struct ledger_sums sums;
@@ -207,7 +207,7 @@ void pipeline_xdp_line(struct pipeline *p, char *ret, size_t bytes)
 void pipeline_xdp_ledger(struct pipeline *p, const struct ledger *run, const struct ledger *all,
                          sluice_v1_XdpLedger *r)
 {
-    static _Thread_local struct xdp_counters ports[XDP_INTERFACES_MAX];
+    static thread_local struct xdp_counters ports[XDP_INTERFACES_MAX];
     struct ledger_sums sums, run_sums;
     uint64_t later = 0, out;
 
@@ -428,7 +428,7 @@ static int on_tap_start(void *arg, const sluice_v1_TapRequest *request,
     struct pipeline *p = arg;
     uint32_t drops = 0;
 
-    _Static_assert(DROP_N <= 32, "a bit each");
+    static_assert(DROP_N <= 32, "a bit each");
     for (pb_size_t i = 0; i < request->reasons_count; i++) {
         int e = tap_reason(request->reasons[i], &drops, error);
 

@@ -11,7 +11,7 @@
 #define AGAIN_NS        NS_PER_S
 #define BUCKET_AGAIN_NS (5 * NS_PER_S)
 
-_Static_assert(CONFIG_MEMBERS_MAX == CLUSTER_MEMBERS_MAX, "any cluster can be listed");
+static_assert(CONFIG_MEMBERS_MAX == CLUSTER_MEMBERS_MAX, "any cluster can be listed");
 
 /* If all disks were lost, only the bucket knows that there was a cluster. */
 static int check_bucket(struct bucket *b, struct job *j, char why[LOG_ERROR_BYTES])

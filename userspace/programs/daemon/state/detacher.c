@@ -20,7 +20,7 @@
 
 /* Closes everything that it has inherited: the lock on the data, links and sockets must end with
  * the daemon. */
-static _Noreturn void child(int fd, int (*detach)(void *), void *arg)
+[[noreturn]] static void child(int fd, int (*detach)(void *), void *arg)
 {
     const struct privileges keep = { .detach = true };
     char names[128], asked;

@@ -24,8 +24,8 @@
 #define CERTIFICATE_WARN_S (14 * 86400)
 #define REMIND_NS          (3600 * NS_PER_S) /* of files that are still refused */
 
-_Static_assert(TLS_ERROR_BYTES <= FILES_PROBLEM_BYTES && AUTH_ERROR_BYTES <= FILES_PROBLEM_BYTES,
-               "a sentence fits");
+static_assert(TLS_ERROR_BYTES <= FILES_PROBLEM_BYTES && AUTH_ERROR_BYTES <= FILES_PROBLEM_BYTES,
+              "a sentence fits");
 
 /* "certificate of node 3 until 2027-03-01T00:00:00Z; 2 CAs are trusted" */
 static void describe(struct pipeline *p, char *ret, size_t bytes)

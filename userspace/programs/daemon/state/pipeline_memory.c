@@ -20,9 +20,9 @@
 
 #define PROBLEM_NS (60 * NS_PER_S) /* a refusal is listed for so long */
 
-_Static_assert(BUDGET_USERS <= pb_arraysize(sluice_v1_MemoryStatus, users) &&
-                   MEMORY_KEYS <= pb_arraysize(sluice_v1_MemoryStatus, lowered),
-               "the status has room");
+static_assert(BUDGET_USERS <= pb_arraysize(sluice_v1_MemoryStatus, users) &&
+                  MEMORY_KEYS <= pb_arraysize(sluice_v1_MemoryStatus, lowered),
+              "the status has room");
 
 static struct memory_plan plan;
 static int statm = -1; /* stays open, so that a node without free descriptors can measure */

@@ -167,7 +167,7 @@ void policy_free(struct pipeline *p)
 
 /* The users' own types, for patterns. They are kept for each thread, because a match asks for a
  * name without an argument for the node. */
-static _Thread_local struct {
+static thread_local struct {
     char name[SETTINGS_TYPES][sizeof((struct settings *)0)->name[0]];
 } types;
 

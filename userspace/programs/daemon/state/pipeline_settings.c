@@ -39,9 +39,8 @@ static void names_before(void *store, uint64_t index, struct sieve_names *ret)
     size_t n;
     const sluice_v1_Setting *change = store_history(store, &n);
 
-    _Static_assert(SIEVE_TYPE_MIN == SETTINGS_CUSTOM_MIN &&
-                       sizeof ret->of[0] == SETTINGS_NAME_BYTES,
-                   "the same names");
+    static_assert(SIEVE_TYPE_MIN == SETTINGS_CUSTOM_MIN && sizeof ret->of[0] == SETTINGS_NAME_BYTES,
+                  "the same names");
     for (size_t i = 0; i < n && change[i].index < index; i++)
         sieve_names_follow(ret, &change[i]);
 }

@@ -32,9 +32,9 @@ bool pipeline_has_new_defaults(struct pipeline *p)
 
 bool pipeline_zone_list(struct pipeline *p, char value[SETTINGS_VALUE_BYTES])
 {
-    _Static_assert(sizeof p->config->time.zone == SETTINGS_VALUE_BYTES &&
-                       ZONE_NAME_BYTES <= SETTINGS_VALUE_BYTES,
-                   "both fit");
+    static_assert(sizeof p->config->time.zone == SETTINGS_VALUE_BYTES &&
+                      ZONE_NAME_BYTES <= SETTINGS_VALUE_BYTES,
+                  "both fit");
     if (!pipeline_has_new_defaults(p))
         return false;
     if (value[0] == '\0' && is_local(p->config))

@@ -6,7 +6,6 @@
 #ifndef SLUICE_DAEMON_STATE_PRIVILEGES_H
 #define SLUICE_DAEMON_STATE_PRIVILEGES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Why a capability is kept; everything else goes, from all sets. */

@@ -12,7 +12,6 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -157,7 +156,7 @@ static void relay_run(void)
     }
 }
 
-static _Noreturn void child(int from)
+[[noreturn]] static void child(int from)
 {
     const struct sigaction orphaned = { .sa_handler = on_orphaned, .sa_flags = SA_RESTART };
     const struct privileges none = { .detach = false };

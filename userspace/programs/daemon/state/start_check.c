@@ -24,11 +24,11 @@
 #define ADDRESS_WAIT_MS  8000u /* a link's negotiation, and then DHCP */
 #define ADDRESS_PAUSE_MS 50u
 
-_Static_assert(PIPELINE_ERROR_BYTES >= AUTH_ERROR_BYTES &&
-                   PIPELINE_ERROR_BYTES >= KEYRING_ERROR_BYTES &&
-                   PIPELINE_ERROR_BYTES >= BUCKET_WHY_BYTES &&
-                   PIPELINE_ERROR_BYTES >= MEMORY_SENTENCE_BYTES,
-               "sentences are passed on in place");
+static_assert(PIPELINE_ERROR_BYTES >= AUTH_ERROR_BYTES &&
+                  PIPELINE_ERROR_BYTES >= KEYRING_ERROR_BYTES &&
+                  PIPELINE_ERROR_BYTES >= BUCKET_WHY_BYTES &&
+                  PIPELINE_ERROR_BYTES >= MEMORY_SENTENCE_BYTES,
+              "sentences are passed on in place");
 
 int start_check_host(const struct config *c, struct uring_choice *ret_io,
                      char error[PIPELINE_ERROR_BYTES])

@@ -31,12 +31,12 @@ struct bucket_kind {
     int (*probe)(struct bucket *b, struct bucket_call *c, struct bucket_features *ret);
     int (*write)(struct bucket *b, struct bucket_call *c, struct bucket_object *o, const void *data,
                  bool replaces);
-    __typeof__(bucket_stat) *stat;
-    __typeof__(bucket_read) *read;
-    __typeof__(bucket_list) *list;
-    __typeof__(bucket_remove) *remove;
-    __typeof__(bucket_thaw) *thaw;                   /* may be NULL */
-    __typeof__(bucket_set_lifecycle) *set_lifecycle; /* may be NULL */
+    typeof(bucket_stat) *stat;
+    typeof(bucket_read) *read;
+    typeof(bucket_list) *list;
+    typeof(bucket_remove) *remove;
+    typeof(bucket_thaw) *thaw;                   /* may be NULL */
+    typeof(bucket_set_lifecycle) *set_lifecycle; /* may be NULL */
 };
 
 extern const struct bucket_kind bucket_s3, bucket_directory;

@@ -285,7 +285,7 @@ int s3_run(struct bucket *b, struct bucket_call *c, struct s3_request *r)
     char path[sizeof s->path + sizeof s->prefix + BUCKET_NAME_BYTES];
     int e;
 
-    _Static_assert(sizeof x.path >= 3 * sizeof path, "each byte may be escaped");
+    static_assert(sizeof x.path >= 3 * sizeof path, "each byte may be escaped");
     snprintf(path, sizeof path, "%s%s%s", s->path, r->name != NULL ? s->prefix : "",
              r->name != NULL ? r->name : "");
     (void)sigv4_escape(path, true, x.path, sizeof x.path);

@@ -16,8 +16,6 @@
 #include "base/output/byte_range.h"
 #include "base/hash.h"
 
-#include <stdbool.h>
-
 struct day_digest {
     uint64_t day;
     uint64_t index; /* it covers the day's lines of all records up to this one */

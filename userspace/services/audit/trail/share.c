@@ -13,7 +13,7 @@
 
 #define FETCH_BYTES_MAX (512u << 20)
 
-_Static_assert(sizeof((sluice_v1_TrailPage *)0)->lines.bytes >= 4096, "a page has a whole line");
+static_assert(sizeof((sluice_v1_TrailPage *)0)->lines.bytes >= 4096, "a page has a whole line");
 
 /* --- giving ----------------------------------------------------------------------------------- */
 

@@ -16,8 +16,6 @@
 #ifndef SLUICE_AUDIT_TREE_MERKLE_H
 #define SLUICE_AUDIT_TREE_MERKLE_H
 
-#include <stdbool.h>
-
 #include "store/event_out.h"
 
 #define MERKLE_LEAF_VERSION 1

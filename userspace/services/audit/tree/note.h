@@ -18,7 +18,6 @@
 #ifndef SLUICE_AUDIT_TREE_NOTE_H
 #define SLUICE_AUDIT_TREE_NOTE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -45,7 +44,7 @@ struct note {
     uint64_t epoch, index, time_ns;             /* of the last record that it covers */
     struct note_signature by[NOTE_SIGNERS_MAX]; /* the leader's, then the other region's */
 };
-_Static_assert(sizeof(struct note) == 224, "stored");
+static_assert(sizeof(struct note) == 224, "stored");
 
 struct note_key {
     uint8_t cluster_id[16];
@@ -53,7 +52,7 @@ struct note_key {
     uint16_t node;
     uint8_t region, zero[5];
 };
-_Static_assert(sizeof(struct note_key) == 56, "stored");
+static_assert(sizeof(struct note_key) == 56, "stored");
 
 /* The keys that a verifier trusts. Zeroed, it is empty. */
 struct note_keys {

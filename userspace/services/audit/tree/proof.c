@@ -14,10 +14,10 @@
 #define HASH_LINE   45u
 #define LEAF_MAX    (MERKLE_LEAF_HEAD + UINT16_MAX)
 
-_Static_assert(LEAF_MAX / 3 * 4 + MERKLE_PATH_MAX * HASH_LINE + 2 * NOTE_BYTES_MAX + 256 <=
-                   PROOF_BYTES_MAX,
-               "any proof fits");
-_Static_assert(MERKLE_LEAF_HEAD % 3 == 0, "head and event are encoded one after the other");
+static_assert(LEAF_MAX / 3 * 4 + MERKLE_PATH_MAX * HASH_LINE + 2 * NOTE_BYTES_MAX + 256 <=
+                  PROOF_BYTES_MAX,
+              "any proof fits");
+static_assert(MERKLE_LEAF_HEAD % 3 == 0, "head and event are encoded one after the other");
 
 const char *proof_finding_name(enum proof_finding finding)
 {

@@ -24,7 +24,7 @@ struct signed_entry {
     struct note_key key[NOTE_SIGNERS_MAX];
     uint8_t frontier[FRONTIER_BYTES_MAX];
 };
-_Static_assert(offsetof(struct signed_entry, frontier) == 344, "stored");
+static_assert(offsetof(struct signed_entry, frontier) == 344, "stored");
 
 static inline size_t signed_entry_bytes(const struct signed_entry *e)
 {

@@ -26,7 +26,7 @@ struct row {
         uint8_t bytes[248];
     };
 };
-_Static_assert(sizeof(struct row) == 256, "stored");
+static_assert(sizeof(struct row) == 256, "stored");
 
 struct rows {
     int fd; /* -1: there is no file */

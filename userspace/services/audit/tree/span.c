@@ -14,9 +14,9 @@
 struct head {
     uint32_t version, crc, frontier_bytes, tiles, edges, zero;
 };
-_Static_assert(sizeof(struct head) == 24, "stored");
-_Static_assert(SPAN_TILES_MAX *(TILE_LEAVES + 1) * sizeof(struct edge) < SPAN_BYTES_MAX,
-               "any fits");
+static_assert(sizeof(struct head) == 24, "stored");
+static_assert(SPAN_TILES_MAX * (TILE_LEAVES + 1) * sizeof(struct edge) < SPAN_BYTES_MAX,
+              "any fits");
 
 static uint32_t crc_of(const void *data, size_t bytes)
 {

@@ -29,7 +29,7 @@ struct span_row {
     struct merkle_hash hash;
     uint64_t place, epoch; /* of the last leaf: index << 16 | slot */
 };
-_Static_assert(sizeof(struct span_row) == 48, "stored");
+static_assert(sizeof(struct span_row) == 48, "stored");
 
 /* Borrows the bytes that it was read from. */
 struct span {

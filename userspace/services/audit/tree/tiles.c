@@ -19,14 +19,14 @@ struct base {
     uint8_t frontier[FRONTIER_BYTES_MAX];
 };
 #define BASE_HEAD offsetof(struct base, frontier)
-_Static_assert(BASE_HEAD == 32, "stored");
+static_assert(BASE_HEAD == 32, "stored");
 
 struct row {
     struct merkle_hash hash;
     uint64_t place;
     uint32_t epoch, crc;
 };
-_Static_assert(sizeof(struct row) == 48, "stored");
+static_assert(sizeof(struct row) == 48, "stored");
 
 static uint64_t row_of(uint64_t tile) { return 2 * tile - (uint64_t)__builtin_popcountll(tile); }
 

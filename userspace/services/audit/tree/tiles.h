@@ -37,7 +37,7 @@ struct edge {
     uint64_t index, size;                    /* of the checkpoint */
     struct merkle_hash hash[TILE_LEVEL + 1]; /* the sibling on each level, and then that leaf */
 };
-_Static_assert(sizeof(struct edge) == 312, "stored");
+static_assert(sizeof(struct edge) == 312, "stored");
 
 struct tiles {
     int dir, fd, edges_fd;

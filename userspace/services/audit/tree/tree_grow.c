@@ -20,7 +20,7 @@ struct hashing {
     /* The hashes of all subtrees that lie within the record, from leaves to tiles. Each level has a
      * row in `hash`. */
     struct merkle_hash *row[TILE_LEVEL + 1], hash[2 * BLOCK_EVENTS_MAX];
-    _Alignas(8) uint8_t copy[LOG_RECORD_BYTES_MAX];
+    alignas(8) uint8_t copy[LOG_RECORD_BYTES_MAX];
 };
 
 /* The hash of the subtree with 2^level leaves that has `size` leaves in front of it. */

@@ -92,7 +92,7 @@ static void count(const struct call *call, const struct function_answer *a, uint
 {
     struct function_counts *c = call->callee->counts;
 
-    _Static_assert(FUNCTION_DURATIONS == RULE_DURATIONS, "they have the same bounds");
+    static_assert(FUNCTION_DURATIONS == RULE_DURATIONS, "they have the same bounds");
     c->count[FUNCTION_CALLS]++;
     c->count[FUNCTION_ERRORS] += a->result != FUNCTION_RETURNED;
     c->sum_us += (now_ns - call->since_ns) / NS_PER_US;

@@ -460,7 +460,7 @@ static void send_to_next(struct function *f, struct connection *c, uint64_t now_
     const struct call *call = c->call;
     int e = 0;
 
-    _Static_assert(sizeof c->transfer.why >= TARGET_ERROR_BYTES, "it takes a sentence");
+    static_assert(sizeof c->transfer.why >= TARGET_ERROR_BYTES, "it takes a sentence");
     choose_address(f, c, now_ns);
     c->request = (struct transfer_request){ .wait.deadline_ns = call->since_ns + call->timeout_ns,
                                             .method = "POST",

@@ -26,13 +26,13 @@
 #define BYTES_MAX      (14u << 10)
 #define GROWTH_BYTES   1024u /* thousands of executions may wait, so the room does not double */
 
-_Static_assert(KIND(ENTERED) && KIND(CALLED) && KIND(FAILED) && KIND(WAITING) && KIND(EXITED) &&
-                   KIND(CANCELED),
-               "rule.proto");
-_Static_assert(ZSTD_COMPRESSBOUND(BYTES_MAX) <= sizeof((sluice_v1_RuleHistory *)0)->steps.bytes,
-               "every history fits");
-_Static_assert(TAG(data) < 16, "the last field's tag has one byte");
-_Static_assert(sluice_v1_RuleFlowStep_size < 1 << 14, "a length has two bytes");
+static_assert(KIND(ENTERED) && KIND(CALLED) && KIND(FAILED) && KIND(WAITING) && KIND(EXITED) &&
+                  KIND(CANCELED),
+              "rule.proto");
+static_assert(ZSTD_COMPRESSBOUND(BYTES_MAX) <= sizeof((sluice_v1_RuleHistory *)0)->steps.bytes,
+              "every history fits");
+static_assert(TAG(data) < 16, "the last field's tag has one byte");
+static_assert(sluice_v1_RuleFlowStep_size < 1 << 14, "a length has two bytes");
 
 /* Readers repair a character that was cut. */
 static uint8_t *put_text(uint8_t *to, uint32_t tag, const char *text, size_t bytes, size_t max)

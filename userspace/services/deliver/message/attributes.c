@@ -11,9 +11,9 @@
 #define VALUE_BYTES_MAX (sizeof((sluice_v1_Event_AttributesEntry *)0)->value - 1)
 #define FRAMING_BYTES   8u /* three tags with their lengths */
 
-_Static_assert(sizeof((sluice_v1_Event *)0)->attributes ==
-                   ATTRIBUTES_MAX * sizeof(sluice_v1_Event_AttributesEntry),
-               "as event.options says");
+static_assert(sizeof((sluice_v1_Event *)0)->attributes ==
+                  ATTRIBUTES_MAX * sizeof(sluice_v1_Event_AttributesEntry),
+              "as event.options says");
 
 static void add(struct attributes *a, struct value name, const char *value, size_t bytes)
 {

@@ -10,7 +10,6 @@
 
 #include <errno.h>
 #include <sodium.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 
@@ -18,10 +17,10 @@
 #define SEED_BYTES  (2 + crypto_sign_SEEDBYTES + 2)
 #define KEY_BYTES   (1 + crypto_sign_PUBLICKEYBYTES + 2)
 
-_Static_assert(SEED_DIGITS * 5 / 8 == SEED_BYTES && KEY_BYTES * 8 == (NKEY_PUBLIC_BYTES - 1) * 5,
-               "a digit has 5 bits");
+static_assert(SEED_DIGITS * 5 / 8 == SEED_BYTES && KEY_BYTES * 8 == (NKEY_PUBLIC_BYTES - 1) * 5,
+              "a digit has 5 bits");
 
-static const char digits[32] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
+__attribute__((nonstring)) static const char digits[32] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
 static unsigned crc16(const uint8_t *data, size_t bytes)
 {

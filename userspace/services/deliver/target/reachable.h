@@ -9,7 +9,6 @@
 
 #include <netdb.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define REACHABLE_ADDRESSES_MAX 32u

@@ -10,7 +10,6 @@
 #ifndef SLUICE_DELIVER_TARGET_RETRY_H
 #define SLUICE_DELIVER_TARGET_RETRY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/rule.pb.h"

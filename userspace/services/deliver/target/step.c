@@ -21,9 +21,9 @@
 #define TAG(field)             sluice_v1_Event_##field##_tag
 #define RESULT_EVENT_BYTES_MAX (60u << 10) /* a block has no event of 64 KiB */
 
-_Static_assert(sizeof TARGET_LOG_SOURCE - 1 + TARGET_RULE_BYTES <=
-                   sizeof((sluice_v1_Event *)0)->source,
-               "a rule's name fits into a source");
+static_assert(sizeof TARGET_LOG_SOURCE - 1 + TARGET_RULE_BYTES <=
+                  sizeof((sluice_v1_Event *)0)->source,
+              "a rule's name fits into a source");
 
 struct step {
     struct delivery_event made[TARGET_BATCH_MAX];
@@ -167,7 +167,7 @@ static const char *event_put(struct target *t, struct delivery_event *e, unsigne
 {
     const size_t end_max = t->out.bytes + ATTRIBUTES_EVENT_BYTES_MAX;
 
-    _Static_assert(TARGET_STEPS_MAX == 16, "as the sentence says");
+    static_assert(TARGET_STEPS_MAX == 16, "as the sentence says");
     if (steps_of(e) >= TARGET_STEPS_MAX)
         return "16 rules in a row have passed the event on, so they may form a loop";
     if (schemas_of_type(type) != NULL)

@@ -12,7 +12,6 @@
 #define SLUICE_DELIVER_TARGET_TARGET_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

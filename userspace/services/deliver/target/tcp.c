@@ -29,7 +29,7 @@ struct own_type {
     uint64_t asked_ns;    /* 0: never */
     char refused[MISREAD_BYTES + 48];
 };
-_Static_assert(MISREAD_BYTES >= CLIENT_CLASH_BYTES, "a clash fits");
+static_assert(MISREAD_BYTES >= CLIENT_CLASH_BYTES, "a clash fits");
 
 struct tcp {
     struct sluice_client *client;

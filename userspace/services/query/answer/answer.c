@@ -75,10 +75,10 @@ static int take_names(struct asking *a, char error[ANSWER_ERROR_BYTES])
     const sluice_v1_QueryRequest *r = a->request;
     struct query *q = &a->query;
 
-    _Static_assert(sizeof r->symbols / sizeof r->symbols[0] <= QUERY_NAMES_MAX &&
-                       sizeof r->sources / sizeof r->sources[0] <= QUERY_NAMES_MAX &&
-                       sizeof r->types / sizeof r->types[0] <= QUERY_NAMES_MAX,
-                   "a query takes all");
+    static_assert(sizeof r->symbols / sizeof r->symbols[0] <= QUERY_NAMES_MAX &&
+                      sizeof r->sources / sizeof r->sources[0] <= QUERY_NAMES_MAX &&
+                      sizeof r->types / sizeof r->types[0] <= QUERY_NAMES_MAX,
+                  "a query takes all");
     for (pb_size_t i = 0; i < r->symbols_count; i++) {
         bool known = false;
 
@@ -190,7 +190,7 @@ static int take_group_field(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
     struct query *q = &a->query;
 
-    _Static_assert(ANSWER_ERROR_BYTES >= SCHEMA_ERROR_BYTES, "the sentence fits");
+    static_assert(ANSWER_ERROR_BYTES >= SCHEMA_ERROR_BYTES, "the sentence fits");
     if (a->request->what != sluice_v1_QueryRequest_What_BY_FIELD)
         return 0;
     if (rows_group_field(a->request, &q->group_field, error) < 0)
@@ -358,7 +358,7 @@ static int give_bars(struct asking *a, char error[ANSWER_ERROR_BYTES])
     const struct bars_wanted wanted = { a->request,   a->from->calendars,    a->sink->bar,
                                         a->sink->arg, a->from->bars_setting, a->from->bars };
 
-    _Static_assert(ANSWER_ERROR_BYTES >= BARS_ERROR_BYTES, "the sentence fits");
+    static_assert(ANSWER_ERROR_BYTES >= BARS_ERROR_BYTES, "the sentence fits");
     return bars_answer(a->from->parts, &a->query, &wanted, a->result, error);
 }
 

@@ -48,7 +48,7 @@ struct bar {
     bool is_whole : 1;    /* it is made of stored bars of its own length, so no range can cut it */
     bool is_of_dates : 1; /* it is made of stored bars that were placed by their dates */
 };
-_Static_assert(sizeof(struct bar) == 192, "three cache lines");
+static_assert(sizeof(struct bar) == 192, "three cache lines");
 
 /* With the bar's turnover, and what finds and orders it. */
 #define BAR_SET_BYTES (sizeof(struct bar) + sizeof(struct turnover) + 24)

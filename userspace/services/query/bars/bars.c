@@ -20,8 +20,8 @@
 #define DAY_NS         (PERIODS_DAY_S * NS_PER_S)
 #define PAUSE_NS_MIN   (DAY_NS / 2) /* between two days of UTC that nobody has chosen */
 #define REFUSE(m, ...) text_refuse((m)->error, BARS_ERROR_BYTES, __VA_ARGS__)
-_Static_assert(BARS_ERROR_BYTES == MAKING_ERROR_BYTES && BARS_ERROR_BYTES >= ZONE_ERROR_BYTES,
-               "the sentences fit");
+static_assert(BARS_ERROR_BYTES == MAKING_ERROR_BYTES && BARS_ERROR_BYTES >= ZONE_ERROR_BYTES,
+              "the sentences fit");
 
 const struct bar_warning_text bar_warning_texts[BAR_WARNINGS] = {
     [BARS_STORED_LEFT_OUT] = { "stored-bars-left-out",

@@ -9,7 +9,6 @@
 #ifndef SLUICE_STORE_BARS_COVER_H
 #define SLUICE_STORE_BARS_COVER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct bar_span {

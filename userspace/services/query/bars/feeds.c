@@ -13,7 +13,7 @@
 #include "query/bars/making.h"
 #include "query/index/format/traits.h"
 
-_Static_assert(INDEX_SOURCE_BYTES < NAMES_BYTES_MAX, "the name of a source is terminated");
+static_assert(INDEX_SOURCE_BYTES < NAMES_BYTES_MAX, "the name of a source is terminated");
 
 void feeds_fini(struct feeds *f)
 {

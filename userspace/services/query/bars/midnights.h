@@ -11,7 +11,6 @@
 #ifndef SLUICE_STORE_BARS_MIDNIGHTS_H
 #define SLUICE_STORE_BARS_MIDNIGHTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define MIDNIGHTS_EAST_S_MAX (13 * 3600) /* New Zealand's summer */

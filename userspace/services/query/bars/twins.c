@@ -246,7 +246,7 @@ static bool are_twins(const struct sale *a, const struct sale *later)
 /* The bit of a rival among those of a feed, or 0. */
 static uint64_t rival_bit(const struct feed *f, uint32_t rival)
 {
-    _Static_assert(FEEDS_RIVALS_MAX <= 64, "each has a bit");
+    static_assert(FEEDS_RIVALS_MAX <= 64, "each has a bit");
     for (uint32_t i = 0; i < f->rivals; i++)
         if (f->rival[i].feed == rival)
             return 1ull << i;

@@ -17,7 +17,7 @@
 
 /* The keys of a schema's field. */
 enum { KEY_IS_NULL, KEY_IS_MISFIT, KEY_IS_NAN, KEY_OF_BAND };
-_Static_assert(KEY_OF_BAND + BANDS_CUTS_MAX < 16 && EVENT_NUMBERS <= 16, "all keys fit 64 bits");
+static_assert(KEY_OF_BAND + BANDS_CUTS_MAX < 16 && EVENT_NUMBERS <= 16, "all keys fit 64 bits");
 
 static bool add_cuts(void *arg, struct value text)
 {

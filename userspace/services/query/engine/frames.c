@@ -22,7 +22,7 @@
 
 #define SPARE_BYTES_MIN (256u << 10)
 
-_Static_assert(BLOCK_EVENTS_MAX <= UINT16_MAX, "struct frame_event");
+static_assert(BLOCK_EVENTS_MAX <= UINT16_MAX, "struct frame_event");
 
 /* The tasks only fill the cache, so no answer depends on them. */
 struct frames_ahead {

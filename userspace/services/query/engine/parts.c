@@ -525,7 +525,7 @@ bool parts_unwatch(struct parts *p)
     return true;
 }
 
-static _Thread_local bool keeps_pause;
+static thread_local bool keeps_pause;
 
 void parts_keep_pause(bool is_on) { keeps_pause = is_on; }
 

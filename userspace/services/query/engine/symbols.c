@@ -7,7 +7,7 @@
 #include <string.h>
 #include <xxhash.h>
 
-_Static_assert(QUERY_NAMES_MAX == WATCH_LIST_SHORT_MAX, "a query has room for those of a request");
+static_assert(QUERY_NAMES_MAX == WATCH_LIST_SHORT_MAX, "a query has room for those of a request");
 
 void query_watch(struct query *q, const struct watch_list *w)
 {

@@ -11,8 +11,6 @@
 #ifndef SLUICE_STORE_FOLLOW_POSITION_H
 #define SLUICE_STORE_FOLLOW_POSITION_H
 
-#include <stdbool.h>
-
 #include "cluster/log/block.h"
 #include "proto/entry.pb.h"
 #include "query/follow/source.h"

@@ -9,7 +9,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -32,10 +31,10 @@
  * whole records is then about as quick. */
 #define DENSE_BYTES 1024u
 
-_Static_assert(BLOCK_TYPES <= TAG_AMENDS, "the bit is free");
-_Static_assert(offsetof(struct item, time_ns) == 0 &&
-                   sizeof(struct item) >= sizeof(struct order_slice),
-               "for order_by_time()");
+static_assert(BLOCK_TYPES <= TAG_AMENDS, "the bit is free");
+static_assert(offsetof(struct item, time_ns) == 0 &&
+                  sizeof(struct item) >= sizeof(struct order_slice),
+              "for order_by_time()");
 
 /* The state of a symbol while the lists are written. */
 struct listed {
@@ -529,7 +528,7 @@ static inline int count_event(struct index_build *b, struct list *l, const struc
     return e;
 }
 
-_Static_assert(INDEX_SYMBOL_BYTES <= NAMES_BYTES_MAX, "a name has room");
+static_assert(INDEX_SYMBOL_BYTES <= NAMES_BYTES_MAX, "a name has room");
 
 static int write_symbol(struct index_build *b, const struct index_symbol *symbol)
 {

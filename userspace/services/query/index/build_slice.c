@@ -65,7 +65,7 @@ static int copy_record(struct index_build *b, const struct index_build *from)
     const uint32_t sums = is_block ? howmany(row.payload_bytes, INDEX_PIECE_BYTES) : 0;
     int e = 0;
 
-    _Static_assert(INDEX_ROOM % sizeof(uint32_t) == 0, "sums leave no gap");
+    static_assert(INDEX_ROOM % sizeof(uint32_t) == 0, "sums leave no gap");
     for (uint32_t i = 0; e == 0 && i < row.events; i++)
         e = copy_item(b, from, &from->item[row.first_event + i]);
     if (e == 0)

@@ -9,7 +9,6 @@
 #ifndef SLUICE_STORE_INDEX_INDEX_H
 #define SLUICE_STORE_INDEX_INDEX_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -94,7 +93,7 @@ struct index_cursor {
     uint32_t at, n;
     uint32_t ahead_first, ahead_n; /* pages of the file that are in `ahead` */
     struct index_event event[INDEX_PAGE_EVENTS_MAX];
-    _Alignas(8) uint8_t copies[INDEX_COPIES_BYTES + sizeof(struct copy) + COPY_BYTES_MAX];
+    alignas(8) uint8_t copies[INDEX_COPIES_BYTES + sizeof(struct copy) + COPY_BYTES_MAX];
     struct index_page ahead[INDEX_PAGES_AHEAD];
 };
 

@@ -15,7 +15,6 @@
 #ifndef SLUICE_STORE_INDEX_INDEXER_H
 #define SLUICE_STORE_INDEX_INDEXER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster;

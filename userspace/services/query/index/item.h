@@ -4,7 +4,6 @@
 #ifndef SLUICE_STORE_INDEX_ITEM_H
 #define SLUICE_STORE_INDEX_ITEM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define ITEMS_AHEAD 32

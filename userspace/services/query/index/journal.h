@@ -34,7 +34,7 @@ struct journal_entry {
     uint32_t bytes_crc;
     uint32_t crc; /* of all in front of it */
 };
-_Static_assert(sizeof(struct journal_entry) == 72, "stored");
+static_assert(sizeof(struct journal_entry) == 72, "stored");
 
 struct journal {
     int file; /* -1: there is none */

@@ -12,8 +12,6 @@
 #ifndef SLUICE_STORE_INDEX_MAKE_H
 #define SLUICE_STORE_INDEX_MAKE_H
 
-#include <stdbool.h>
-
 #include "cluster/read/sealed.h"
 #include "query/index/build.h"
 #include "query/index/index.h"

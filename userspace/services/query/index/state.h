@@ -12,8 +12,6 @@
 #ifndef SLUICE_STORE_INDEX_STATE_H
 #define SLUICE_STORE_INDEX_STATE_H
 
-#include <stdbool.h>
-
 #include "cluster/read/sealed.h"
 #include "query/index/risk/risk.h"
 

@@ -36,7 +36,7 @@ struct totals_header {
     uint64_t first, events, time_min, time_max, risk_origin;
     uint8_t digest[SHA256_BYTES];
 };
-_Static_assert(sizeof(struct totals_header) == 88, "stored");
+static_assert(sizeof(struct totals_header) == 88, "stored");
 
 /* The caller frees *ret. */
 int totals_encode(const struct index *x, void **ret, size_t *ret_bytes);

@@ -219,8 +219,7 @@ static const char layout_mark[] = "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\
     X(facts.sequence_max) X(levels[BOOK_BIDS]) X(levels[BOOK_ASKS])
 /* clang-format on */
 #define PUT(member) buffer_put_varint(body, k->member);
-#define GET(member)                                                                                \
-    is_good = is_good && wire_varint(w, &n[0]), k->member = (__typeof__(k->member))n[0];
+#define GET(member) is_good = is_good && wire_varint(w, &n[0]), k->member = (typeof(k->member))n[0];
 
 static int get_state(struct wire *w, struct kept_book *k)
 {

@@ -22,7 +22,7 @@
 #define LEVEL_BYTES_MAX 30u
 #define VALUE_BYTES     sizeof((sluice_v1_Event_AttributesEntry *)0)->value
 
-_Static_assert(2 * EVENT_LEVELS_MAX * LEVEL_BYTES_MAX + 2048 <= UINT16_MAX, "a book is one event");
+static_assert(2 * EVENT_LEVELS_MAX * LEVEL_BYTES_MAX + 2048 <= UINT16_MAX, "a book is one event");
 
 struct writing {
     struct level *level[BOOK_SIDES];

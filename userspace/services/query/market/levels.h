@@ -8,7 +8,6 @@
 #ifndef SLUICE_STORE_MARKET_LEVELS_H
 #define SLUICE_STORE_MARKET_LEVELS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

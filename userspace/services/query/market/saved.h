@@ -35,7 +35,7 @@ struct saved_head {
     uint64_t records; /* that the table of last events covers; 0 in other files */
     uint8_t anchor[SHA256_BYTES];
 };
-_Static_assert(sizeof(struct saved_head) == 64, "stored");
+static_assert(sizeof(struct saved_head) == 64, "stored");
 
 /* Reads the head, and does not check it. */
 int saved_peek(struct parts *p, const char *name, struct saved_head *ret);

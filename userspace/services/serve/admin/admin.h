@@ -25,7 +25,6 @@
 #define SLUICE_SERVE_ADMIN_ADMIN_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

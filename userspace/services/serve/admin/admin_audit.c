@@ -10,13 +10,17 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "base/format_rest.h"
 #include "base/text.h"
 #include "serve/admin/admin_connection.h"
 #include "store/withdrawal_message.h"
 
-#define ADD(n, ...)                                                                                \
-    ((void)!snprintf((n)->detail + strlen((n)->detail), sizeof(n)->detail - strlen((n)->detail),   \
-                     __VA_ARGS__))
+__attribute__((format(printf, 2, 3))) static void add(struct audit_note *n, const char *format, ...)
+{
+    const size_t used = strlen(n->detail);
+
+    FORMAT_REST(n->detail + used, sizeof n->detail - used, format);
+}
 
 static void name(struct audit_note *n, const char *action, enum log_type type, const char *detail)
 {
@@ -43,7 +47,7 @@ static void describe_rule(struct audit_note *n, const sluice_v1_RuleRequest *r)
     if ((unsigned)r->kind >= sizeof actions / sizeof *actions || !actions[r->kind] || r->dry_run)
         return;
     name(n, actions[r->kind], LOG_RULES, r->name);
-    ADD(n, "%s%s%s", r->force ? " --force" : "", r->event[0] != '\0' ? " event " : "", r->event);
+    add(n, "%s%s%s", r->force ? " --force" : "", r->event[0] != '\0' ? " event " : "", r->event);
 }
 
 static void describe_members(struct audit_note *n, const sluice_v1_MembershipRequest *r)
@@ -56,14 +60,14 @@ static void describe_members(struct audit_note *n, const sluice_v1_MembershipReq
     name(n, actions[(unsigned)r->kind < sizeof actions / sizeof *actions ? r->kind : 0], LOG_AUDIT,
          "");
     if (r->region != 0)
-        ADD(n, "region %" PRIu32, r->region);
+        add(n, "region %" PRIu32, r->region);
     if (r->old != 0)
-        ADD(n, "node %" PRIu32 " by ", r->old);
+        add(n, "node %" PRIu32 " by ", r->old);
     if (r->node != 0)
-        ADD(n, "node %" PRIu32 "%s%s", r->node, r->address[0] != '\0' ? " at " : "", r->address);
+        add(n, "node %" PRIu32 "%s%s", r->node, r->address[0] != '\0' ? " at " : "", r->address);
     for (pb_size_t i = 0; i < r->all_count; i++)
-        ADD(n, "%snode %" PRIu32 " at %s", i > 0 ? ", " : "", r->all[i].node, r->all[i].address);
-    ADD(n, "%s%s", r->dead ? " --dead" : "", r->force ? " --force" : "");
+        add(n, "%snode %" PRIu32 " at %s", i > 0 ? ", " : "", r->all[i].node, r->all[i].address);
+    add(n, "%s%s", r->dead ? " --dead" : "", r->force ? " --force" : "");
 }
 
 static void describe_recovery(struct audit_note *n, const sluice_v1_RecoveryRequest *r)
@@ -75,9 +79,9 @@ static void describe_recovery(struct audit_note *n, const sluice_v1_RecoveryRequ
     if (r->kind != sluice_v1_RecoveryRequest_Kind_FAILOVER || r->dry_run)
         return;
     name(n, "cluster failover", LOG_AUDIT, "");
-    ADD(n, "region %" PRIu32 "%s", r->region, r->force ? " --force" : "");
+    add(n, "region %" PRIu32 "%s", r->region, r->force ? " --force" : "");
     for (pb_size_t i = 0; i < r->dead_count; i++)
-        ADD(n, " --dead %" PRIu32, r->dead[i]);
+        add(n, " --dead %" PRIu32, r->dead[i]);
 }
 
 static void describe_prune(struct audit_note *n, const sluice_v1_PruneRequest *r)
@@ -88,7 +92,7 @@ static void describe_prune(struct audit_note *n, const sluice_v1_PruneRequest *r
     if (r->before_index != 0)
         AUDIT_SET(time, "%" PRIu64, r->before_index);
     name(n, "log prune", LOG_BEGINS, r->confirm_clock ? "--confirm-clock" : "--before ");
-    ADD(n, "%s", r->confirm_clock ? "" : time);
+    add(n, "%s", r->confirm_clock ? "" : time);
 }
 
 static void describe_withdraw(struct audit_note *n, const sluice_v1_WithdrawRequest *r)
@@ -99,14 +103,14 @@ static void describe_withdraw(struct audit_note *n, const sluice_v1_WithdrawRequ
 
     if (settles || r->kind == sluice_v1_WithdrawRequest_Kind_UNDO) {
         name(n, settles ? "withdraw settle" : "withdraw undo", LOG_SETTING, "");
-        ADD(n, "%" PRIu32, w->number);
+        add(n, "%" PRIu32, w->number);
         return;
     }
     name(n, "withdraw add", LOG_SETTING, w->source);
-    ADD(n, " %" PRIu64 "-%" PRIu64 " %" PRIu64 "-%" PRIu64, w->first_epoch, w->first, w->last_epoch,
+    add(n, " %" PRIu64 "-%" PRIu64 " %" PRIu64 "-%" PRIu64, w->first_epoch, w->first, w->last_epoch,
         w->last);
     if (w->has_scope)
-        ADD(n, ", %s", withdrawal_scope_text(scope, &w->scope));
+        add(n, ", %s", withdrawal_scope_text(scope, &w->scope));
 }
 
 static void describe_change(struct audit_note *n, const struct admin_request *r)
@@ -115,13 +119,13 @@ static void describe_change(struct audit_note *n, const struct admin_request *r)
 
     if (r->which == ADMIN_SETTING_SET) {
         name(n, "config set", LOG_SETTING, r->setting_set.key);
-        ADD(n, " %s", r->setting_set.value[0] != '\0' ? r->setting_set.value : "(the default)");
+        add(n, " %s", r->setting_set.value[0] != '\0' ? r->setting_set.value : "(the default)");
     } else if (r->which == ADMIN_RULE) {
         describe_rule(n, &r->rule);
     } else if (r->which == ADMIN_CLUSTER_INIT) {
         name(n, "cluster init", LOG_AUDIT, "nodes");
         for (pb_size_t i = 0; i < r->cluster_init.members_count; i++)
-            ADD(n, " %" PRIu32, r->cluster_init.members[i].node);
+            add(n, " %" PRIu32, r->cluster_init.members[i].node);
     } else if (r->which == ADMIN_CLUSTER_CHANGE) {
         describe_members(n, &r->cluster_change);
     } else if (r->which == ADMIN_RECOVERY) {
@@ -130,16 +134,16 @@ static void describe_change(struct audit_note *n, const struct admin_request *r)
         name(n, "subscription release", LOG_POSITIONS, r->subscription_release.name);
     } else if (r->which == ADMIN_SUBSCRIPTION_SKIP) {
         name(n, "subscription skip", LOG_POSITIONS, r->subscription_skip.name);
-        ADD(n, " %s", r->subscription_skip.event);
+        add(n, " %s", r->subscription_skip.event);
     } else if (r->which == ADMIN_SUBSCRIPTION_COPY) {
         name(n, "subscription create", LOG_POSITIONS, r->subscription_copy.name);
-        ADD(n, " --from %s", r->subscription_copy.source);
+        add(n, " --from %s", r->subscription_copy.source);
     } else if (r->which == ADMIN_SUBSCRIPTION_SET) {
         name(n, s->remove ? "subscription delete" : "subscription seek", LOG_POSITIONS, s->name);
         if (s->from_time_ns != 0)
             text_time_put(n->message, s->from_time_ns);
         if (!s->remove)
-            ADD(n, " --to %s",
+            add(n, " --to %s",
                 s->after[0] != '\0' ? s->after
                 : s->from_time_ns   ? n->message
                 : s->from_first     ? "first"
@@ -151,19 +155,19 @@ static void describe_change(struct audit_note *n, const struct admin_request *r)
     } else if (r->which == ADMIN_GAPS_ACCEPT && r->gaps_accept.has_dismisses) {
         name(n, "gaps dismiss", LOG_GAPS, r->gaps_accept.producer);
         if (r->gaps_accept.dismisses.first == r->gaps_accept.dismisses.last)
-            ADD(n, " %" PRIu64, r->gaps_accept.dismisses.first);
+            add(n, " %" PRIu64, r->gaps_accept.dismisses.first);
     } else if (r->which == ADMIN_GAPS_ACCEPT) {
         name(n, r->gaps_accept.forgets ? "gaps forget" : "gaps accept", LOG_GAPS,
              r->gaps_accept.producer[0] != '\0' ? r->gaps_accept.producer : "--all");
         if (r->gaps_accept.first == r->gaps_accept.last)
-            ADD(n, " %" PRIu64, r->gaps_accept.first);
+            add(n, " %" PRIu64, r->gaps_accept.first);
     } else if (r->which == ADMIN_ARCHIVE &&
                r->archive.kind == sluice_v1_ArchiveRequest_Kind_FETCH) {
         name(n, "archive fetch", 0, r->archive.name);
     } else if (r->which == ADMIN_ARCHIVE && !r->archive.dry_run &&
                r->archive.kind == sluice_v1_ArchiveRequest_Kind_ACCEPT_LOSS) {
         name(n, "archive accept-loss", 0, "");
-        ADD(n, "%" PRIu64, r->archive.record);
+        add(n, "%" PRIu64, r->archive.record);
     } else if (r->which == ADMIN_ARCHIVE && !r->archive.dry_run &&
                r->archive.kind == sluice_v1_ArchiveRequest_Kind_TAKE_OVER) {
         name(n, "archive take-over", 0, "");
@@ -176,7 +180,7 @@ static void describe_event(struct audit_note *n, const struct admin_request *r)
 {
     const sluice_v1_GetRequest *g = r->which == ADMIN_GET ? &r->get : &r->proof.event;
 
-    ADD(n, "%s%s%s%.*s", g->ingestion_id, g->source, g->id.size > 0 ? " " : "", (int)g->id.size,
+    add(n, "%s%s%s%.*s", g->ingestion_id, g->source, g->id.size > 0 ? " " : "", (int)g->id.size,
         (const char *)g->id.bytes);
 }
 
@@ -189,14 +193,14 @@ static void describe_query(struct audit_note *n, const struct admin_request *r)
 
         text_time_put(time, ns);
         if (ns != 0)
-            ADD(n, " --%s %s", i == 0 ? "from" : "to", time);
+            add(n, " --%s %s", i == 0 ? "from" : "to", time);
     }
     for (pb_size_t i = 0; i < r->query.symbols_count; i++)
-        ADD(n, " --symbol %s", r->query.symbols[i]);
+        add(n, " --symbol %s", r->query.symbols[i]);
     if (r->watch.n > 0)
-        ADD(n, " of %u symbols", r->watch.n);
+        add(n, " of %u symbols", r->watch.n);
     if (r->query.withdrawal != 0)
-        ADD(n, " --withdrawal %" PRIu32, r->query.withdrawal);
+        add(n, " --withdrawal %" PRIu32, r->query.withdrawal);
 }
 
 #define SERVED(name, number, member, message, handler, ...)              [number] = { __VA_ARGS__ },

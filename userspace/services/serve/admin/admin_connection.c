@@ -75,8 +75,8 @@ void connection_lend(struct admin_connection *c, const uint8_t *data, size_t byt
 {
     size_t unused;
 
-    _Static_assert(ADMIN_LENT_BYTES_MAX + (64u << 10) <= ADMIN_RESPONSE_BYTES_MAX,
-                   "more can follow");
+    static_assert(ADMIN_LENT_BYTES_MAX + (64u << 10) <= ADMIN_RESPONSE_BYTES_MAX,
+                  "more can follow");
     assert(c->lent_bytes == 0 && bytes <= ADMIN_LENT_BYTES_MAX);
     c->lent = data;
     c->lent_bytes = bytes;
@@ -188,10 +188,10 @@ void ledger_answer(struct admin_answerer *a, struct admin_connection *c,
 
 #define SETTINGS_BODY_BYTES_MAX (ADMIN_RESPONSE_BYTES_MAX - 64u) /* beside the response's head */
 #define SETTING_HEAD_BYTES      3u                               /* a tag and a length */
-_Static_assert(sluice_v1_SettingEntry_size < 1u << 14, "a length of two bytes");
-_Static_assert(SETTINGS_LINES_MAX *(SETTING_HEAD_BYTES + sluice_v1_SettingEntry_size) <=
-                   SETTINGS_BODY_BYTES_MAX,
-               "all settings are one response");
+static_assert(sluice_v1_SettingEntry_size < 1u << 14, "a length of two bytes");
+static_assert(SETTINGS_LINES_MAX * (SETTING_HEAD_BYTES + sluice_v1_SettingEntry_size) <=
+                  SETTINGS_BODY_BYTES_MAX,
+              "all settings are one response");
 
 /* Collects the body of a SettingsResponse. */
 struct settings_body {

@@ -29,9 +29,9 @@
  * heads. */
 #define ADMIN_EVENT_EXTRA 152u
 
-_Static_assert(UINT16_MAX + ADMIN_EVENT_EXTRA + ADMIN_ERROR_BYTES + 64u <=
-                   ADMIN_OUT_BYTES - ADMIN_OUT_HIGH_BYTES,
-               "there is room for a tail's last event and its error");
+static_assert(UINT16_MAX + ADMIN_EVENT_EXTRA + ADMIN_ERROR_BYTES + 64u <=
+                  ADMIN_OUT_BYTES - ADMIN_OUT_HIGH_BYTES,
+              "there is room for a tail's last event and its error");
 
 /* The state of a connection decides how long it may stay. */
 enum connection_state { CONNECTION_IDLE, CONNECTION_REQUEST, CONNECTION_OUTPUT, CONNECTION_TAIL };
@@ -84,7 +84,7 @@ struct admin_connection {
 };
 
 #define ADMIN_OPERATIONS_MAX 24u
-_Static_assert(ADMIN_OPERATIONS_MAX < CONFIG_ADMIN_RESERVE, "and places for who only asks");
+static_assert(ADMIN_OPERATIONS_MAX < CONFIG_ADMIN_RESERVE, "and places for who only asks");
 
 struct admin_operation;
 struct admin_query;

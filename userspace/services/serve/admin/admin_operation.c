@@ -40,9 +40,9 @@ struct admin_operation {
     union admin_operation_answer answer;
 };
 
-_Static_assert(sluice_v1_ClusterStatusResponse_size + 64u < ADMIN_RESPONSE_BYTES_MAX &&
-                   sluice_v1_GapsResponse_size + 64u < ADMIN_RESPONSE_BYTES_MAX,
-               "one response");
+static_assert(sluice_v1_ClusterStatusResponse_size + 64u < ADMIN_RESPONSE_BYTES_MAX &&
+                  sluice_v1_GapsResponse_size + 64u < ADMIN_RESPONSE_BYTES_MAX,
+              "one response");
 
 static bool is_change(const struct admin_request *r)
 {

@@ -151,7 +151,7 @@ static void end_file(struct admin_query *q)
     struct live_query *query = &q->query;
     sluice_v1_QueryEnd *end = &query->end;
 
-    _Static_assert(sizeof end->output_error == EXPORT_ERROR_BYTES, "the sentence fits");
+    static_assert(sizeof end->output_error == EXPORT_ERROR_BYTES, "the sentence fits");
     snprintf(end->output_error, sizeof end->output_error, "%s", export_error(q->export));
     end->rounded = export_rounded(q->export);
     end->has_misfits |= export_has_misfits(q->export);

@@ -23,7 +23,7 @@
 #define TAIL_RECORDS_PER_TURN 16u
 #define TAIL_LOOK_NS          (10 * NS_PER_MS) /* while the end of the log awaits a leader */
 
-_Static_assert(EVENT_OUT_ENRICHMENT_MAX + 40u <= ADMIN_EVENT_EXTRA, "heads of a response");
+static_assert(EVENT_OUT_ENRICHMENT_MAX + 40u <= ADMIN_EVENT_EXTRA, "heads of a response");
 
 /* The events that a tail wants. */
 struct tail_filter {
@@ -131,10 +131,10 @@ static void warn_of_doubt(struct admin_connection *c, const struct record_source
     connection_reply(c, false, ADMIN_BODY_QUERY_END, sluice_v1_QueryEnd_fields, &end);
 }
 
-_Static_assert(sizeof((sluice_v1_TailRequest *)0)->symbols / (EVENT_SYMBOL_BYTES_MAX + 1) <
-                       QUERY_NAMES_MAX + 1 &&
-                   sizeof((sluice_v1_TailRequest *)0)->sources / 65 < QUERY_NAMES_MAX,
-               "a query takes all");
+static_assert(sizeof((sluice_v1_TailRequest *)0)->symbols / (EVENT_SYMBOL_BYTES_MAX + 1) <
+                      QUERY_NAMES_MAX + 1 &&
+                  sizeof((sluice_v1_TailRequest *)0)->sources / 65 < QUERY_NAMES_MAX,
+              "a query takes all");
 
 /* A request has the first name of each kind in a field of its own. */
 static int take_name(struct query_name *to, unsigned *n, const char *name)
@@ -437,9 +437,9 @@ void get_answer(struct admin_answerer *a, struct admin_connection *c,
     if (rc == -EINPROGRESS || (rc == -ENOENT && awaited != 0)) {
         struct live_get get = { .at = id, .id_bytes = request->id.size, .awaited = awaited };
 
-        _Static_assert(sizeof get.source == sizeof request->source &&
-                           sizeof get.id == sizeof request->id.bytes,
-                       "they are copied");
+        static_assert(sizeof get.source == sizeof request->source &&
+                          sizeof get.id == sizeof request->id.bytes,
+                      "they are copied");
         if (request->ingestion_id[0] == '\0')
             memcpy(get.source, request->source, sizeof get.source);
         memcpy(get.id, request->id.bytes, sizeof get.id);

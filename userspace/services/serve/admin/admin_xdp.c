@@ -16,11 +16,11 @@
 #define TAP_INTERVAL_NS      (50 * NS_PER_MS)
 #define TAP_SAMPLES_PER_TURN 64u
 
-_Static_assert(sluice_v1_TapSample_size + 64u < ADMIN_OUT_BYTES - ADMIN_OUT_HIGH_BYTES,
-               "a sample, and the tap's end");
-_Static_assert(sluice_v1_XdpStatusResponse_size + 64u < ADMIN_RESPONSE_BYTES_MAX &&
-                   sluice_v1_PolicyTestResponse_size + 64u < ADMIN_RESPONSE_BYTES_MAX,
-               "one response");
+static_assert(sluice_v1_TapSample_size + 64u < ADMIN_OUT_BYTES - ADMIN_OUT_HIGH_BYTES,
+              "a sample, and the tap's end");
+static_assert(sluice_v1_XdpStatusResponse_size + 64u < ADMIN_RESPONSE_BYTES_MAX &&
+                  sluice_v1_PolicyTestResponse_size + 64u < ADMIN_RESPONSE_BYTES_MAX,
+              "one response");
 
 void xdp_status_answer(struct admin_answerer *a, struct admin_connection *c,
                        const sluice_v1_XdpStatusRequest *request)

@@ -13,7 +13,6 @@
 #define SLUICE_SERVE_CLUSTER_STATE_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/admin.pb.h"

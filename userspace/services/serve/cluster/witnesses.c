@@ -6,7 +6,7 @@
 #include <assert.h>
 #include <inttypes.h>
 
-_Static_assert(pb_arraysize(sluice_v1_Homes, kinds) == HOME_KINDS, "node.options");
+static_assert(pb_arraysize(sluice_v1_Homes, kinds) == HOME_KINDS, "node.options");
 
 /* Gives no place for a member that is silent, or has not checked yet. */
 static sluice_v1_Home home_of(const sluice_v1_ClusterMember *m, enum home_kind kind)

@@ -10,7 +10,6 @@
 #ifndef SLUICE_SERVE_HEALTH_CAPS_H
 #define SLUICE_SERVE_HEALTH_CAPS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum cap {

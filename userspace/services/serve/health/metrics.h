@@ -13,7 +13,6 @@
 #ifndef SLUICE_SERVE_HEALTH_METRICS_H
 #define SLUICE_SERVE_HEALTH_METRICS_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "cluster/cluster.h"

@@ -5,7 +5,6 @@
 #define SLUICE_SERVE_HEALTH_METRICS_WRITER_H
 
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "base/clock.h"

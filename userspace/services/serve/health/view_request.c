@@ -63,9 +63,9 @@ enum view view_find(struct http_text path)
     return view;
 }
 
-_Static_assert(sizeof((sluice_v1_RuleRequest *)0)->name == 48 + 1 &&
-                   sizeof((sluice_v1_RuleRequest *)0)->event == 40 + 1,
-               "the refusals name these limits");
+static_assert(sizeof((sluice_v1_RuleRequest *)0)->name == 48 + 1 &&
+                  sizeof((sluice_v1_RuleRequest *)0)->event == 40 + 1,
+              "the refusals name these limits");
 
 static bool read_cursor(const char *text, sluice_v1_RuleCursor *ret)
 {

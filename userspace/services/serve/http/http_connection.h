@@ -11,7 +11,6 @@
 #ifndef SLUICE_SERVE_HTTP_HTTP_CONNECTION_H
 #define SLUICE_SERVE_HTTP_HTTP_CONNECTION_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "base/output/buffer.h"

@@ -61,7 +61,7 @@ static const char headers[] =
     "connect-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; "
     "frame-ancestors 'none'\r\n"
     "Referrer-Policy: no-referrer\r\n";
-_Static_assert(sizeof headers <= sizeof((struct http_access *)0)->headers, "fits");
+static_assert(sizeof headers <= sizeof((struct http_access *)0)->headers, "fits");
 
 static const char *media_type(const char *path)
 {

@@ -115,7 +115,7 @@ static int take_symbols_file(void *reading, const char *name, const char *value)
     struct reading *r = reading;
     const struct http_text body = r->with->body;
 
-    _Static_assert(WATCH_LIST_ERROR_BYTES <= PARAMETERS_ERROR_BYTES, "the sentence fits");
+    static_assert(WATCH_LIST_ERROR_BYTES <= PARAMETERS_ERROR_BYTES, "the sentence fits");
     if (strcmp(value, "body") != 0 || body.at == NULL)
         return REFUSE_VALUE(r, "%s takes `body`, in a POST with one symbol on each line", name);
     return watch_list_read(&r->watch, body.at, body.bytes, r->error) < 0 ? REFUSED : 0;

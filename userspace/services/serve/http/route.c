@@ -247,8 +247,8 @@ static void answer_event(struct http_answerer *a, struct http_connection *c)
     if (e == -EINPROGRESS || (e == -ENOENT && awaited != 0)) {
         struct live_get get = { .at = path.place, .id_bytes = path.id_bytes, .awaited = awaited };
 
-        _Static_assert(sizeof get.source == sizeof path.source && sizeof get.id == sizeof path.id,
-                       "they are copied");
+        static_assert(sizeof get.source == sizeof path.source && sizeof get.id == sizeof path.id,
+                      "they are copied");
         memcpy(get.source, path.source, sizeof get.source);
         memcpy(get.id, path.id, path.id_bytes);
         http_answer_slow_event(a, c, &get, &output);

@@ -43,7 +43,7 @@
 #define ID_BYTES     64u             /* of a position with its log's epoch */
 #define RETRY_MS     "1000"
 
-_Static_assert(FRAME_BYTES >= SUBSCRIPTION_ROOM_MIN, "the largest event fits into a frame");
+static_assert(FRAME_BYTES >= SUBSCRIPTION_ROOM_MIN, "the largest event fits into a frame");
 
 struct follower {
     struct http_stream stream;

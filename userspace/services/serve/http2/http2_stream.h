@@ -16,7 +16,6 @@
 #define SLUICE_SERVE_HTTP2_HTTP2_STREAM_H
 
 #include <nghttp2/nghttp2.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,10 +9,10 @@
 
 #define CODE(name) sluice_v1_ErrorCode_ERROR_##name
 
-_Static_assert(POSITION_TEXT_BYTES == sizeof((sluice_v1_Error *)0)->position &&
-                   sizeof((struct follow_fault *)0)->message ==
-                       sizeof((sluice_v1_Error *)0)->message,
-               "an error has room for a fault");
+static_assert(POSITION_TEXT_BYTES == sizeof((sluice_v1_Error *)0)->position &&
+                  sizeof((struct follow_fault *)0)->message ==
+                      sizeof((sluice_v1_Error *)0)->message,
+              "an error has room for a fault");
 
 unsigned subscription_fail(sluice_v1_Error *ret, unsigned code, const char *format, ...)
 {

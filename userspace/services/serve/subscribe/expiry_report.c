@@ -14,7 +14,7 @@
  * report would find a new loss after each restart. */
 #define AHEAD_NS (600 * NS_PER_S)
 
-_Static_assert(SETTINGS_TYPES == 128, "an ExpiryReport has a bit for each type");
+static_assert(SETTINGS_TYPES == 128, "an ExpiryReport has a bit for each type");
 
 /* Returns the time of the record at which the member goes on. UINT64_MAX: it is not at hand. */
 static uint64_t time_of_loss(const struct follower *f, const struct record_source *log,

@@ -28,8 +28,8 @@
 #define PATIENCE_NS (10 * NS_PER_S) /* until a reader is told that there is no leader */
 #define CHANGES_MAX 160u            /* in one entry; more than fit */
 
-_Static_assert(RENEW_NS < POSITIONS_HOLD_NS, "a program that is there keeps its place");
-_Static_assert(HEARTBEAT_STALE_MS < 2 * PATIENCE_NS / NS_PER_MS, "see give_up()");
+static_assert(RENEW_NS < POSITIONS_HOLD_NS, "a program that is there keeps its place");
+static_assert(HEARTBEAT_STALE_MS < 2 * PATIENCE_NS / NS_PER_MS, "see give_up()");
 
 struct hold {
     struct holds *all;

@@ -28,7 +28,7 @@
 #define LOG_ID_AT        (EPOCH_DIGITS + 1 + INDEX_DIGITS + 1)
 #define GENERATION_BYTES (LOG_ID_AT + LOG_ID_DIGITS + 1)
 
-_Static_assert(GENERATION_BYTES == sizeof((sluice_v1_Ack *)0)->generation, "wire.options");
+static_assert(GENERATION_BYTES == sizeof((sluice_v1_Ack *)0)->generation, "wire.options");
 
 struct member_stream {
     struct subscription *subscription;

@@ -4,7 +4,6 @@
 #include "serve/subscribe/pattern_digest.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <string.h>
 #include <xxhash.h>
 

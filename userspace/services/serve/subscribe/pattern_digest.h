@@ -10,7 +10,6 @@
 #ifndef SLUICE_SERVE_SUBSCRIBE_PATTERN_DIGEST_H
 #define SLUICE_SERVE_SUBSCRIBE_PATTERN_DIGEST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Never returns 0. The empty pattern is the same as {}. */

@@ -31,8 +31,8 @@
 #define HEAD_ROOM      16u  /* a frame's head is written last, before its body */
 #define ACK_MAX        128u /* the frame of an Ack */
 
-_Static_assert(FRAME_BODY_MAX >= SUBSCRIPTION_ROOM_MIN, "the largest event fits into a frame");
-_Static_assert(PATTERN_BYTES_MAX + 1 == sizeof((sluice_v1_Subscribe *)0)->pattern, "wire.options");
+static_assert(FRAME_BODY_MAX >= SUBSCRIPTION_ROOM_MIN, "the largest event fits into a frame");
+static_assert(PATTERN_BYTES_MAX + 1 == sizeof((sluice_v1_Subscribe *)0)->pattern, "wire.options");
 
 /* A producer's question about trades, rows or loads, which a task answers on its own thread. */
 struct search_task {

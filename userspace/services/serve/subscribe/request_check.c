@@ -5,7 +5,7 @@
 
 #include "store/state/positions.h"
 
-_Static_assert(SUBSCRIPTION_SHARES_MAX == 1024 && POSITIONS_SHARES_MAX == 64, "the sentences");
+static_assert(SUBSCRIPTION_SHARES_MAX == 1024 && POSITIONS_SHARES_MAX == 64, "the sentences");
 
 static const char *check_group(const sluice_v1_Subscribe *r)
 {

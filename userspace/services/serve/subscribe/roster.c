@@ -24,8 +24,8 @@
 #define REFUSE_NS   (1500 * NS_PER_MS) /* a cause may end just as the member starts */
 #define PATIENCE_NS (20 * NS_PER_S)    /* until a member is told that its node cannot write */
 
-_Static_assert(3 * RENEW_NS <= POSITIONS_HOLD_NS, "an election does not interrupt a member");
-_Static_assert(HEARTBEAT_STALE_MS < PATIENCE_NS / NS_PER_MS, "see roster_failed()");
+static_assert(3 * RENEW_NS <= POSITIONS_HOLD_NS, "an election does not interrupt a member");
+static_assert(HEARTBEAT_STALE_MS < PATIENCE_NS / NS_PER_MS, "see roster_failed()");
 
 struct group_member {
     struct roster *all;

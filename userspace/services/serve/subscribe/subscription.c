@@ -170,7 +170,7 @@ static unsigned open_place(struct subscription *s, const struct record_source *l
 /* For a subscription that has its place. A member's past comes with each assignment. */
 static void open_recall(struct subscription *s, const sluice_v1_Subscribe *r)
 {
-    _Static_assert(RECALL_SHARES_MAX == POSITIONS_SHARES_MAX, "each share has a past");
+    static_assert(RECALL_SHARES_MAX == POSITIONS_SHARES_MAX, "each share has a past");
     s->follower.stops_at_withdrawals =
         r->on_withdrawal != sluice_v1_OnWithdrawal_ON_WITHDRAWAL_IGNORE;
     s->warns_of_withdrawals = r->on_withdrawal == sluice_v1_OnWithdrawal_ON_WITHDRAWAL_WARN;

@@ -12,7 +12,6 @@
 #ifndef SLUICE_SERVE_SUBSCRIBE_SUBSCRIPTION_H
 #define SLUICE_SERVE_SUBSCRIBE_SUBSCRIPTION_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
 #ifndef SLUICE_TABLE_COLUMNS_COLUMN_H
 #define SLUICE_TABLE_COLUMNS_COLUMN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -298,7 +298,7 @@ static int64_t log_position_of(const struct event_field *ingestion_id)
     return (int64_t)(index << 16 | number);
 }
 
-_Static_assert(BLOCK_EVENTS_MAX <= 1u << 16, "a slot fits below its index");
+static_assert(BLOCK_EVENTS_MAX <= 1u << 16, "a slot fits below its index");
 
 /* --- levels and attributes -------------------------------------------------------------------- */
 

@@ -80,8 +80,8 @@ static const struct column columns[EVENT_COLUMNS_END] = {
     EVENT_DETAILS(DETAIL)
 };
 
-_Static_assert(EVENT_COLUMNS_END + SETTINGS_TYPES - SETTINGS_CUSTOM_MIN <= COLUMNS_MAX,
-               "a file can have them all, and a struct for each type");
+static_assert(EVENT_COLUMNS_END + SETTINGS_TYPES - SETTINGS_CUSTOM_MIN <= COLUMNS_MAX,
+              "a file can have them all, and a struct for each type");
 
 const struct column *event_column(enum event_column id)
 {

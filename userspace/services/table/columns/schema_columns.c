@@ -9,7 +9,7 @@
 
 #define NS_NAME_BYTES (SCHEMA_NAME_MAX + sizeof "_ns")
 
-_Static_assert(COLUMN_DEPTH_MAX >= 1 + 2 * SCHEMA_DEPTH_MAX, "each field may be a list");
+static_assert(COLUMN_DEPTH_MAX >= 1 + 2 * SCHEMA_DEPTH_MAX, "each field may be a list");
 
 /* The unused parts of the allocation. */
 struct making {

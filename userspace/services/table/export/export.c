@@ -59,12 +59,12 @@ struct export
 };
 
 #define IS_SAME(ours, theirs) ((int)(ours) == (int)sluice_v1_QueryOutput_##theirs)
-_Static_assert(IS_SAME(ROWS_JSON, Format_JSON) && IS_SAME(ROWS_CSV, Format_CSV) &&
-                   IS_SAME(ROWS_CSV_VERBATIM, Format_CSV_VERBATIM) &&
-                   IS_SAME(ROWS_ENVELOPE, Format_ENVELOPE) &&
-                   IS_SAME(ROWS_ORIGINAL, Format_ORIGINAL) &&
-                   IS_SAME(TIME_FORM_RFC3339, Times_RFC3339) && IS_SAME(TIME_FORM_MS, Times_MS),
-               "a request has the same numbers");
+static_assert(IS_SAME(ROWS_JSON, Format_JSON) && IS_SAME(ROWS_CSV, Format_CSV) &&
+                  IS_SAME(ROWS_CSV_VERBATIM, Format_CSV_VERBATIM) &&
+                  IS_SAME(ROWS_ENVELOPE, Format_ENVELOPE) &&
+                  IS_SAME(ROWS_ORIGINAL, Format_ORIGINAL) &&
+                  IS_SAME(TIME_FORM_RFC3339, Times_RFC3339) && IS_SAME(TIME_FORM_MS, Times_MS),
+              "a request has the same numbers");
 
 int export_options_read(struct export_options *ret, const sluice_v1_QueryOutput *output)
 {
@@ -88,7 +88,7 @@ int export_options_read(struct export_options *ret, const sluice_v1_QueryOutput 
 
 void export_options_write(sluice_v1_QueryOutput *ret, const struct export_options *options)
 {
-    _Static_assert(sizeof ret->columns == EXPORT_COLUMNS_BYTES, "accepted columns fit");
+    static_assert(sizeof ret->columns == EXPORT_COLUMNS_BYTES, "accepted columns fit");
     *ret = (sluice_v1_QueryOutput){
         .format = options->format == EXPORT_PARQUET ? sluice_v1_QueryOutput_Format_PARQUET
                   : options->format == EXPORT_ARROW ? sluice_v1_QueryOutput_Format_ARROW

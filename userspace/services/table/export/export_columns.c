@@ -14,8 +14,8 @@
 
 #define REFUSE(error, ...) text_refuse(error, EXPORT_ERROR_BYTES, __VA_ARGS__)
 
-_Static_assert(EVENT_COLUMNS_END <= ROWS_COLUMNS_MAX && ROWS_COLUMNS_MAX <= COLUMNS_MAX, "all fit");
-_Static_assert(SCHEMA_ERROR_BYTES <= EXPORT_ERROR_BYTES, "a sentence of a schema fits");
+static_assert(EVENT_COLUMNS_END <= ROWS_COLUMNS_MAX && ROWS_COLUMNS_MAX <= COLUMNS_MAX, "all fit");
+static_assert(SCHEMA_ERROR_BYTES <= EXPORT_ERROR_BYTES, "a sentence of a schema fits");
 
 static void add(struct rows_columns *list, unsigned at, const char *name)
 {

@@ -78,7 +78,7 @@ struct iceberg_file {
 
     bool is_uncountable; /* iceberg_clean() could not read its footer */
 };
-_Static_assert(EVENT_COLUMNS_END <= 64, "the bits of `counted`");
+static_assert(EVENT_COLUMNS_END <= 64, "the bits of `counted`");
 
 /* Takes the null count of a Parquet column that has no children. */
 void iceberg_note_nulls(struct iceberg_file *f, uint64_t leaf_id, uint64_t nulls);

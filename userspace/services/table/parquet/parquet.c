@@ -40,7 +40,7 @@ static bool is_decimal(enum column_type type)
 
 /* A value as in a vector, copied. */
 struct kept {
-    _Alignas(16) uint8_t data[PARQUET_BOUND_BYTES];
+    alignas(16) uint8_t data[PARQUET_BOUND_BYTES];
     uint32_t bytes;
 };
 

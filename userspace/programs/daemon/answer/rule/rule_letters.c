@@ -11,8 +11,8 @@
 
 #define MARKS_MAX 400u /* rows in one entry */
 
-_Static_assert(MARKS_MAX *(sluice_v1_RuleLetters_size - 9 + 2) + 512 <= RULE_ENTRY_BYTES_MAX,
-               "they fit, without `failed`");
+static_assert(MARKS_MAX * (sluice_v1_RuleLetters_size - 9 + 2) + 512 <= RULE_ENTRY_BYTES_MAX,
+              "they fit, without `failed`");
 
 struct choice {
     struct pattern *pattern; /* NULL: all events */

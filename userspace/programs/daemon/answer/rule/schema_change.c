@@ -220,7 +220,7 @@ static int commit(struct asked *a, struct revision *c)
     struct rule_entry entry;
     int64_t index = 0;
 
-    _Static_assert(LOG_ERROR_BYTES <= ADMIN_ERROR_BYTES, "the sentence fits");
+    static_assert(LOG_ERROR_BYTES <= ADMIN_ERROR_BYTES, "the sentence fits");
     if (c->naming.key[0] != '\0')
         index = pipeline_commit_setting(a->p, a->epoch, &c->naming, a->asker, a->error);
     if (index == -EAGAIN)

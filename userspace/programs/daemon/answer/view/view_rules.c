@@ -27,7 +27,7 @@ struct listing {
     sluice_v1_RuleHistory history; /* of the next step */
 };
 
-static _Thread_local const char *(*own_type_name)(unsigned type);
+static thread_local const char *(*own_type_name)(unsigned type);
 
 static const char *type_name(unsigned type) { return own_type_name(type) ?: alarm_type_name(type); }
 

@@ -19,7 +19,6 @@
 #ifndef SLUICE_DELIVER_FLOW_LANGUAGE_ASL_H
 #define SLUICE_DELIVER_FLOW_LANGUAGE_ASL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -52,7 +52,7 @@ static bool member_begins(struct buffer *out, struct asl_text wanted, const char
 
 void asl_context_put(struct asl_eval *e, struct asl_text quoted_name, struct buffer *out)
 {
-    _Static_assert(offsetof(struct asl_turn, e) == 0, "the turn is found from it");
+    static_assert(offsetof(struct asl_turn, e) == 0, "the turn is found from it");
     const struct asl_turn *t = (const struct asl_turn *)e;
     const struct asl_execution *x = t->x;
 

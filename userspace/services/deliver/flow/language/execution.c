@@ -182,7 +182,7 @@ void asl_free(struct asl_execution *x)
 static struct asl_branch *answer(struct asl_call *call, enum asl_phase phase, const char *body,
                                  size_t bytes, size_t bytes_max)
 {
-    _Static_assert(offsetof(struct asl_branch, call) == 0, "the branch is found from it");
+    static_assert(offsetof(struct asl_branch, call) == 0, "the branch is found from it");
     struct asl_branch *b = (struct asl_branch *)call;
 
     assert(b->phase == PHASE_CALLING);

@@ -67,7 +67,7 @@ struct asl_branch {
     uint16_t counter[]; /* the visits of each state of the scope, then the uses of each retrier */
 };
 
-_Static_assert(ASL_TRANSITIONS_MAX < UINT16_MAX, "a counter holds every transition");
+static_assert(ASL_TRANSITIONS_MAX < UINT16_MAX, "a counter holds every transition");
 
 TAILQ_HEAD(asl_queue, asl_branch);
 

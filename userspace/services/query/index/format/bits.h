@@ -12,7 +12,6 @@
 #ifndef SLUICE_STORE_INDEX_FORMAT_BITS_H
 #define SLUICE_STORE_INDEX_FORMAT_BITS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

@@ -10,7 +10,7 @@
 
 #include "base/alloc.h"
 
-_Static_assert(_Alignof(struct copy) <= 8, "copies are aligned to 8");
+static_assert(alignof(struct copy) <= 8, "copies are aligned to 8");
 
 void copies_fini(struct copies *c)
 {

@@ -15,8 +15,8 @@
 /* The bits of an entry's head. The number of the base stands above them. */
 enum { COPY_THERE = 1, COPY_NEW_LAYOUT = 2, COPY_NEW_SCORE = 4, COPY_NEW_WORDS = 8 };
 #define BASE_SHIFT 4u
-_Static_assert(COPY_LAYOUTS << BASE_SHIFT == 0x80, "the head of a copy is one byte");
-_Static_assert(COPY_BYTES_MAX / 8 <= 64, "a number has a bit for each word");
+static_assert(COPY_LAYOUTS << BASE_SHIFT == 0x80, "the head of a copy is one byte");
+static_assert(COPY_BYTES_MAX / 8 <= 64, "a number has a bit for each word");
 
 /* --- a UUID as text: 8-4-4-4-12 digits, in small letters ---------------------------------------
  *

@@ -21,7 +21,6 @@
 #ifndef SLUICE_STORE_INDEX_FORMAT_COPY_H
 #define SLUICE_STORE_INDEX_FORMAT_COPY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

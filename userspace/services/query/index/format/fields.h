@@ -10,7 +10,6 @@
 #ifndef SLUICE_STORE_INDEX_FORMAT_FIELDS_H
 #define SLUICE_STORE_INDEX_FORMAT_FIELDS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -108,7 +108,7 @@ struct index_page {
     uint32_t used;
     uint32_t crc;
 };
-_Static_assert(sizeof(struct index_page) == INDEX_PAGE_BYTES, "stored");
+static_assert(sizeof(struct index_page) == INDEX_PAGE_BYTES, "stored");
 
 struct index_header {
     uint64_t magic;
@@ -125,7 +125,7 @@ struct index_header {
     } section[INDEX_SECTIONS_MAX];
     uint64_t risk_origin; /* of the state that the scores were computed with; version 2: 0 */
 };
-_Static_assert(sizeof(struct index_header) == 248, "stored");
+static_assert(sizeof(struct index_header) == 248, "stored");
 
 struct index_record {
     uint64_t time_min, time_max; /* 0, 0: no events */
@@ -138,7 +138,7 @@ struct index_record {
     uint8_t region, zero;
     uint32_t first_sum; /* sums of the segment before this record */
 };
-_Static_assert(sizeof(struct index_record) == 64, "stored");
+static_assert(sizeof(struct index_record) == 64, "stored");
 
 struct index_stripe {
     uint64_t first, next;        /* its records */
@@ -148,7 +148,7 @@ struct index_stripe {
     uint32_t bytes, directory_bytes;
     uint32_t crc; /* tells it from other stripes of the same records */
 };
-_Static_assert(sizeof(struct index_stripe) == 56, "stored");
+static_assert(sizeof(struct index_stripe) == 56, "stored");
 
 enum index_kind_flag {
     KIND_AMENDS = 1,     /* cancels and corrections */
@@ -165,7 +165,7 @@ struct index_kind {
     uint8_t venue; /* these two: of its trades, in the codes of traits.h */
     uint32_t currency;
 };
-_Static_assert(sizeof(struct index_kind) == 80, "stored");
+static_assert(sizeof(struct index_kind) == 80, "stored");
 
 /* A place in a section: page of the section * 4096 + offset in it. */
 struct index_symbol {
@@ -186,7 +186,7 @@ struct index_symbol_row {
     };
     uint8_t rest[sizeof(struct index_symbol) - offsetof(struct index_symbol, events_at)];
 };
-_Static_assert(sizeof(struct index_symbol_row) == 64 && INDEX_SYMBOL_BYTES <= 28 + 64, "stored");
+static_assert(sizeof(struct index_symbol_row) == 64 && INDEX_SYMBOL_BYTES <= 28 + 64, "stored");
 
 #define INDEX_EVENT_BYTES_MAX 32u              /* varints of 19 and 10 bytes; without its copy */
 #define INDEX_COPIES_BYTES    16384u           /* of a list in a page, as copy_room() counts them */
@@ -195,7 +195,7 @@ _Static_assert(sizeof(struct index_symbol_row) == 64 && INDEX_SYMBOL_BYTES <= 28
 #define INDEX_PAGE_EVENTS_MAX (INDEX_ROOM / 3) /* of a list, even if more would fit */
 #define INDEX_PIECE_BYTES     4096u
 #define INDEX_SLOT_BITS       11u
-_Static_assert(BLOCK_EVENTS_MAX == 1u << INDEX_SLOT_BITS, "a place has room for each slot");
+static_assert(BLOCK_EVENTS_MAX == 1u << INDEX_SLOT_BITS, "a place has room for each slot");
 
 /* The number of rows of this size in a page. */
 #define INDEX_ROWS(row) (INDEX_ROOM / (uint32_t)sizeof(row))

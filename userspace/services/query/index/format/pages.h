@@ -5,7 +5,6 @@
 #define SLUICE_STORE_INDEX_FORMAT_PAGES_H
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -7,8 +7,6 @@
 #ifndef SLUICE_STORE_INDEX_FORMAT_TRAITS_H
 #define SLUICE_STORE_INDEX_FORMAT_TRAITS_H
 
-#include <stdbool.h>
-
 #include "base/hash.h"
 
 /* Feeds name a venue in one of three ways: Q, 12 or XNAS. Each way has its range of codes. */

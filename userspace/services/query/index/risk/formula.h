@@ -11,7 +11,6 @@
 #ifndef SLUICE_STORE_INDEX_RISK_FORMULA_H
 #define SLUICE_STORE_INDEX_RISK_FORMULA_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define RISK_SCORE_MAX  100u

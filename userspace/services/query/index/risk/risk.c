@@ -54,9 +54,9 @@ struct risk {
  * system provides that memory only as it is used. */
 #define ROOM_DOUBLED_MAX 32768u
 #define SLOTS_MAX        (1u << 21)
-_Static_assert(RISK_SYMBOLS_MAX < SLOTS_MAX / 3 * 2, "a search soon meets an empty slot");
-_Static_assert(RISK_SYMBOLS_MAX * sizeof(struct known) + SLOTS_MAX * 4 < 190000000,
-               "as risk.h says");
+static_assert(RISK_SYMBOLS_MAX < SLOTS_MAX / 3 * 2, "a search soon meets an empty slot");
+static_assert(RISK_SYMBOLS_MAX * sizeof(struct known) + SLOTS_MAX * 4 < 190000000,
+              "as risk.h says");
 
 /* --- symbols ---------------------------------------------------------------------------------- */
 
