@@ -16,8 +16,8 @@ yaml.parseAllDocuments(fs.readFileSync(process.argv[2], 'utf8')).forEach((doc, i
 });
 fs.writeFileSync('check.ts', out);
 try {
-  execFileSync('node_modules/.bin/tsc', ['--noEmit', '--strict', '--skipLibCheck', '--moduleResolution', 'node',
-    '--target', 'es2020', '--module', 'commonjs', 'check.ts'], {stdio: 'inherit'});
+  execFileSync('node_modules/.bin/tsc', ['--noEmit', '--strict', '--skipLibCheck', '--module', 'preserve', 'check.ts'],
+    {stdio: 'inherit'});
 } catch {
   process.exit(1);
 }

@@ -13,7 +13,7 @@ command -v npm >/dev/null || skip "npm is not installed"
 if [ "${1-}" != inside ]; then
   prepare
   [ -d "$store/types/node_modules/typescript" ] ||
-    npm install --silent --no-audit --no-fund --prefix "$store/types" kubernetes-models@4 yaml@2 typescript@5
+    npm install --silent --no-audit --no-fund --prefix "$store/types" kubernetes-models@5 yaml@2 typescript@7
   exec "${isolated[@]}" bash "$0" inside
 fi
 start_podman

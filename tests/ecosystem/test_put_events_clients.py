@@ -20,7 +20,7 @@ new EventBridgeClient({ endpoint, systemClockOffset })
 
 def test_javascript():
     """its retry stores nothing twice, it corrects a wrong clock by the node's answer, and it knows the errors"""
-    modules = from_npm("eventbridge", "@aws-sdk/client-eventbridge@3.1178.0")
+    modules = from_npm("eventbridge", "@aws-sdk/client-eventbridge@3.1190.0")
     node = http_node("node", auth__identities_file=identities())
 
     def put(url, clock_ms=0, **more):

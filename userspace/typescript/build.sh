@@ -31,7 +31,7 @@ fi
 if is_stale esm/index.js src generated tsconfig.json; then
   rm -rf dist esm
   tsc
-  esbuild src/**/*.ts --format=esm --target=node20 --outdir=esm --log-level=warning
+  esbuild src/**/*.ts --format=esm --target=node26 --outdir=esm --log-level=warning
 fi
 if [ -n "$out" ]; then
   mkdir -p "$out"

@@ -36,16 +36,14 @@ export class Connection {
   readonly #clock = new Clock(() => this.#checkSilence());
   #heardMs = 0;
   #isWelcomed = false;
-  #onWelcome!: () => void;
-  #onClose!: (reason: SluiceError) => void;
+  readonly #opening = Promise.withResolvers<void>();
+  readonly #closing = Promise.withResolvers<SluiceError>();
 
   constructor(readonly address: Address, readonly ip: string, hello: pb.IHello, secureContext?: tls.SecureContext) {
     this.peer = formatAddress(address) + (ip === address.host ? '' : ` (${ip})`);
-    this.closed = new Promise((resolve) => { this.#onClose = resolve; });
-    this.opened = new Promise((resolve, reject) => {
-      this.#onWelcome = resolve;
-      void this.closed.then(reject);
-    });
+    this.opened = this.#opening.promise;
+    this.closed = this.#closing.promise;
+    void this.closed.then(this.#opening.reject);
     const target = { host: ip, port: address.port };
     const servername = net.isIP(address.host) ? undefined : address.host;
     const greet = () => this.send({ hello: { ...hello, protocol: PROTOCOL, typesWanted: true } });
@@ -53,7 +51,7 @@ export class Connection {
       ? tls.connect({ ...target, servername, secureContext, rejectUnauthorized: true, checkServerIdentity }, greet)
       : net.connect(target, greet);
     this.#socket.setNoDelay(true);
-    this.#socket.on('data', (chunk) => this.#receive(chunk));
+    this.#socket.on('data', (chunk: Buffer) => this.#receive(chunk));
     this.#socket.on('error', (error) => this.#end(this.#socketError(error)));
     this.#socket.on('close', () => this.close(this.#withHint('the node closed the connection')));
   }
@@ -96,7 +94,7 @@ export class Connection {
   #end(reason: SluiceError): void {
     this.#clock.stop();
     this.#socket.destroy();
-    this.#onClose(reason);
+    this.#closing.resolve(reason);
   }
 
   #withHint(why: string): string {
@@ -129,7 +127,7 @@ export class Connection {
     this.typeNames = new Map(welcome.types?.map(({ type, name }) => [type ?? 0, name ?? '']));
     this.#isWelcomed = true;
     this.#heardMs = this.#clock.nowMs;
-    this.#onWelcome();
+    this.#opening.resolve();
   }
 
   #socketError(cause: Error & { code?: string; reason?: string }): SluiceError {
