@@ -36,6 +36,13 @@ struct facts {
     struct walk walk;
 };
 
+/* The result of parse(). */
+struct headers {
+    struct packet packet; /* without its pointers */
+    __u32 payload;        /* offset in the frame */
+    __u32 has_vlan;
+};
+
 /* The stages of one packet share this. It lives on the stack of any_packet(). */
 struct passage {
     struct xdp_md *ctx;
@@ -90,11 +97,12 @@ static __always_inline int is_ours(struct xdp_cpu *cpu, __u32 changes, const str
 /* Has the daemon joined this group on this interface, for this port and source? Other groups, IGMP
  * and MLD are the kernel's. So is a frame with a VLAN tag, which belongs to another interface. */
 static __always_inline int group_is_ours(__u32 ifindex, enum packet_kind kind,
-                                         const struct packet *p)
+                                         const struct headers *h)
 {
+    const struct packet *p = &h->packet;
     struct group_key key = { .group = p->destination, .ifindex = ifindex, .port = p->port };
 
-    if (kind == PACKET_TCP || kind == PACKET_FRAGMENT || p->ip != p->mac + 14)
+    if (kind == PACKET_TCP || kind == PACKET_FRAGMENT || h->has_vlan)
         return 0;
     if (bpf_map_lookup_elem(&groups, &key))
         return 1;
@@ -336,13 +344,16 @@ static __always_inline int deliver(struct passage *g, __u32 class)
 static __always_inline int udp(struct passage *g, enum packet_kind kind, const struct packet *p)
 {
     const __u8 *end = (const __u8 *)(long)g->ctx->data_end;
+    __u64 payload = g->payload;
     __u32 reason, class;
 
+    BOUNDED(payload, 0x3fff);
     g->count->arrived++;
     g->count->bytes += p->payload_bytes;
     g->facts.walk.type[0] = 0;
     reason = kind == PACKET_LENGTH ? REASON_LENGTH : REASON_NONE;
-    if (reason == REASON_NONE && !walk_begin(&g->facts.walk, p->udp + 8, end, p->payload_bytes))
+    if (reason == REASON_NONE &&
+        !walk_begin(&g->facts.walk, p->mac + payload, end, p->payload_bytes))
         walk_types(g->ctx, &g->facts.walk, g->payload);
     g->count->type_arrived[g->facts.walk.type[0] & (POLICY_TYPES - 1)]++;
     if (reason != REASON_NONE)
@@ -389,36 +400,57 @@ static __always_inline int tcp(struct passage *g, const struct packet *p)
     return XDP_PASS;
 }
 
-__noinline int any_packet(struct xdp_md *ctx)
+/* A global function: otherwise all that follows is verified for each way through the headers, which
+ * is more than the verifier allows. So it can give only numbers. Returns an enum packet_kind. */
+__noinline int parse(struct xdp_md *ctx, struct headers *ret)
 {
     const __u8 *data = (const __u8 *)(long)ctx->data, *end = (const __u8 *)(long)ctx->data_end;
-    const struct xdp_control *c;
-    struct packet p;
-    struct passage g;
+    struct packet p = { .udp = data };
     enum packet_kind kind = packet_parse(data, end, &p);
+
+    if (!ret || kind == PACKET_OTHER)
+        return PACKET_OTHER;
+    __u64 payload = (__u64)(p.udp + 8 - data);
+
+    OPAQUE(payload); /* or clang would load half of each pointer */
+    ret->payload = (__u32)payload;
+    ret->has_vlan = p.ip != data + 14;
+    p.mac = p.ip = p.udp = NULL;
+    ret->packet = p;
+    return kind;
+}
+
+__noinline int any_packet(struct xdp_md *ctx)
+{
+    struct headers h = {};
+    const enum packet_kind kind = parse(ctx, &h);
+    struct packet *p = &h.packet;
+    const struct xdp_control *c;
+    struct passage g;
     int multicast;
 
-    if (kind == PACKET_OTHER)
+    p->mac = (const __u8 *)(long)ctx->data;
+    if (kind == PACKET_OTHER || p->mac + 14 > (const __u8 *)(long)ctx->data_end)
         return XDP_PASS;
     c = lookup(&control, 0);
     if (!c || c->port == 0)
         return XDP_PASS;
     g.facts.address_changes = *(const volatile __u32 *)&c->address_changes; /* before the groups */
-    multicast = p.mac[0] & 1;
-    if (multicast ? !group_is_ours(ctx->ingress_ifindex, kind, &p)
-                  : kind != PACKET_FRAGMENT && p.port != c->port)
+    multicast = p->mac[0] & 1;
+    if (multicast ? !group_is_ours(ctx->ingress_ifindex, kind, &h)
+                  : kind != PACKET_FRAGMENT && p->port != c->port)
         return XDP_PASS;
-    g.facts.interface = interface_of(c, ctx->ingress_ifindex, &p, multicast);
+    g.facts.interface = interface_of(c, ctx->ingress_ifindex, p, multicast);
     if (g.facts.interface >= XDP_INTERFACES_MAX)
         return XDP_PASS;
     g.ctx = ctx;
     g.control = c;
     g.facts.word = *(const volatile __u32 *)&c->word;
-    g.facts.source = p.source;
-    g.source_port = p.source_port;
-    g.facts.ipv4 = p.ipv4_header_bytes != 0;
+    g.facts.source = p->source;
+    g.source_port = p->source_port;
+    g.facts.ipv4 = p->ipv4_header_bytes != 0;
     g.cpu = (struct xdp_cpu *)lookup(&counters, g.facts.interface * 2 + (g.facts.word & WORD_BANK));
-    if (!g.cpu || (!multicast && !is_ours(g.cpu, g.facts.address_changes, &p.destination)))
+    if (!g.cpu || (!multicast && !is_ours(g.cpu, g.facts.address_changes, &p->destination)))
         return XDP_PASS;
     g.count = &g.cpu->count;
     if (kind == PACKET_FRAGMENT) {
@@ -426,13 +458,13 @@ __noinline int any_packet(struct xdp_md *ctx)
         return XDP_PASS;
     }
     if (kind == PACKET_TCP)
-        return tcp(&g, &p);
-    g.payload = (__u32)(p.udp + 8 - data);
+        return tcp(&g, p);
+    g.payload = h.payload;
     if (g.payload > 0x3fff)
         return XDP_PASS;
     if (kind == PACKET_LENGTH && bpf_xdp_get_buff_len(ctx) > frame_bytes(ctx))
         return pass_multi_buffer(&g);
-    return udp(&g, kind, &p);
+    return udp(&g, kind, p);
 }
 
 /* A program in a dispatcher outlives a crashed daemon. It must drop nothing then, because the next

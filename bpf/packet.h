@@ -57,6 +57,13 @@ static __always_inline __u16 load_be16(const __u8 *p) { return (__u16)(p[0] << 8
     })
 #endif
 
+/* The compiler forgets what it knows of v, so the verifier sees the checks as they are written. */
+#ifdef __bpf__
+#define OPAQUE(v) __asm__ volatile("" : "+r"(v))
+#else
+#define OPAQUE(v) ((void)0)
+#endif
+
 static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "addresses are put together so");
 #define MAPPED_PREFIX 0xffff0000ull /* bytes 8..11 of ::ffff:0:0/96 */
 
@@ -82,6 +89,7 @@ packet_transport(const __u8 *at, const __u8 *end, __u8 protocol, __u32 l4_bytes,
     p->udp = at;
     bytes = load_be16(at + 4);
     p->payload_bytes = 0;
+    OPAQUE(l4_bytes); /* or clang drops the cast, without which Linux 6.1 knows no bound */
     /* IP's length, too, must be within the frame: the kernel takes no other. */
     if (bytes < 8 || bytes > l4_bytes || at + (__u16)l4_bytes > end)
         return PACKET_LENGTH;

@@ -37,9 +37,7 @@ static __always_inline const __u8 *walk_byte(const __u8 *data, __u32 at, __u32 i
 {
     __u64 offset = (__u64)WALK_OFFSET(at) + i;
 
-#ifdef __bpf__
-    __asm__ volatile("" : "+r"(offset));
-#endif
+    OPAQUE(offset);
     return data + offset;
 }
 

@@ -22,8 +22,6 @@
 
 #define likely(x)   __builtin_expect(!!(x), 1)
 #define unlikely(x) __builtin_expect(!!(x), 0)
-/* The compiler forgets what it knows of v, so the verifier sees the checks as they are written. */
-#define OPAQUE(v) __asm__ volatile("" : "+r"(v))
 /* No change, after v was checked. But Linux 6.1 loses a bound in an XOR or on the stack, and learns
  * none from a comparison of two registers. */
 #define BOUNDED(v, mask) __asm__ volatile("%0 &= %1" : "+r"(v) : "i"(mask))
