@@ -50,7 +50,7 @@ struct program {
     uint64_t untold; /* an earlier run has events of this entry, which are lost in untold_in */
     const struct history *untold_in;
     const struct history *told_in; /* the last log in which it has shown that it was told */
-    uint64_t checked;        /* it has all of the entries in front of this one */
+    uint64_t checked;              /* it has all of the entries in front of this one */
     uint32_t has[INDEX_MAX]; /* a bit for each event that it has got, or was told to have missed */
     uint32_t was_hidden[INDEX_MAX]; /* and for each that was withdrawn while this connection read */
 };
