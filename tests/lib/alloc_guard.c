@@ -24,7 +24,7 @@ static unsigned watched_n;
 static void *frame[FRAMES_MAX];
 static int frames;
 
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__) || defined(__clang__)
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 
 bool alloc_guard_works(void) { return false; }
 
