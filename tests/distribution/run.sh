@@ -39,18 +39,22 @@ cd "$(dirname "$0")/../.."
 apart=(unshare --mount --pid --fork --kill-child)
 why=$("${apart[@]}" --mount-proc true 2>&1) || skip "an empty system needs namespaces for mounts and processes ($why)"
 
-# The mirror is the first of apt's sources that Debian itself has signed as its main archive.
+# The mirror is the first of apt's sources that Debian itself has signed as its main archive. Like an installed
+# Debian, the system also has the security updates, where Debian 12 has clang 22.
 make_system() {
-  local mirror
+  local mirror security
   command -v apt-get >/dev/null || skip "an empty Debian is made with apt, which this system lacks"
   deploy/deps.sh distribution
   # shellcheck disable=SC2016 # apt-get's names, not the shell's
   mirror=$(apt-get indextargets --format '$(SITE)' 'Label: Debian' | sed -n 1p)
+  # shellcheck disable=SC2016
+  security=$(apt-get indextargets --format '$(SITE)' 'Label: Debian-Security' | sed -n 1p)
   [ -n "$mirror" ] || skip "apt has no lists from a mirror of Debian (apt-get update fetches them)"
   say "making an empty Debian $version from $mirror"
   # The packages are those of Debian's container image. Nothing here has to survive a crash, so dpkg need not sync.
   "${apart[@]}" --mount-proc mmdebstrap --quiet --mode=root --variant=minbase --include=make \
-    --dpkgopt=force-unsafe-io --aptopt='Acquire::Languages "none"' "$suite" "$tree" "$mirror" || exit 1
+    --dpkgopt=force-unsafe-io --aptopt='Acquire::Languages "none"' "$suite" "$tree" "$mirror" \
+    ${security:+"deb $security $suite-security main"} || exit 1
   echo "$version" >"$tree/.sluice-debian"
 }
 
