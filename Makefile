@@ -15,7 +15,7 @@ GEN   := $(OUT)/gen
 STRICT  := $(if $(WERROR),-Werror)
 # The code needs GCC 16 or clang 22 (deploy/libraries.sh). Debian 12 and 13 have only the second.
 CLANG   := $(if $(shell command -v clang-22),clang-22,clang)
-HAS_GCC := $(shell [ "$$(gcc -dumpversion | cut -d. -f1)" -ge 16 ] 2>/dev/null && echo 1)
+HAS_GCC := $(shell [ "$$(gcc -dumpversion 2>/dev/null | cut -d. -f1)" -ge 16 ] 2>/dev/null && echo 1)
 CC      := $(if $(and $(HAS_GCC),$(filter-out fuzz,$(BUILD))),gcc,$(CLANG))
 CXX     := $(subst clang,clang++,$(subst gcc,g++,$(CC)))
 CSTD    := -std=gnu23
@@ -38,7 +38,7 @@ CFLAGS_debug   := -O0 -g3
 CFLAGS_asan    := -Og -g1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all \
                   -Wno-format-truncation -Wno-maybe-uninitialized
 # TSan does not model fences; what wake.h orders with one is atomic anyway.
-CFLAGS_tsan    := -O1 -g1 -fno-omit-frame-pointer -fsanitize=thread -Wno-tsan
+CFLAGS_tsan    := -O1 -g1 -fno-omit-frame-pointer -fsanitize=thread -Wno-tsan -Wno-format-truncation
 FUZZ_OPTIMISE  ?= -O1
 CFLAGS_fuzz    := $(FUZZ_OPTIMISE) -g1 -fno-omit-frame-pointer -fsanitize=address,undefined,fuzzer-no-link -fno-sanitize-recover=all
 # gold links the many unit tests and programs with sanitizers in about half of the time.

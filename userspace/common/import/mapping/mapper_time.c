@@ -106,7 +106,7 @@ static int digits_or_clock_read(const struct field_value *r, const struct local_
 static int time_of_day_read(const struct field_value *r, uint64_t *ret)
 {
     const struct local_time l = local_of(r);
-    const struct json_node *n;
+    const struct json_node *n = NULL;
     const struct mapping_path *p = mapper_try(r->x, r->x->scope.record, r->f->date, &n);
     struct field_value date = { r->x, r->f, p != NULL ? p->text : r->f->date.at->text, { "", 0 } };
     bool unsaid = false;
