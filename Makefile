@@ -38,7 +38,7 @@ CFLAGS_debug   := -O0 -g3
 CFLAGS_asan    := -Og -g1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all \
                   -Wno-format-truncation -Wno-maybe-uninitialized
 # TSan does not model fences; what wake.h orders with one is atomic anyway.
-CFLAGS_tsan    := -O1 -g1 -fno-omit-frame-pointer -fsanitize=thread -Wno-tsan -Wno-format-truncation
+CFLAGS_tsan    := -O1 -g1 -fno-omit-frame-pointer -fsanitize=thread -Wno-tsan
 FUZZ_OPTIMISE  ?= -O1
 CFLAGS_fuzz    := $(FUZZ_OPTIMISE) -g1 -fno-omit-frame-pointer -fsanitize=address,undefined,fuzzer-no-link -fno-sanitize-recover=all
 # gold links the many unit tests and programs with sanitizers in about half of the time.
@@ -48,8 +48,6 @@ LDFLAGS_tsan   := -fsanitize=thread $(GOLD)
 LDFLAGS_fuzz   := -fsanitize=address,undefined $(GOLD)
 ifneq ($(findstring clang,$(CC)),)
 WARN    += -Wno-gnu-alignof-expression -Wno-gnu-variable-sized-type-not-at-end
-# Tests leave the rest of a struct 0, wait in loops for callbacks, and have long texts in lists.
-$(OUT)/tests/%.o: private CFLAGS += -Wno-missing-field-initializers -Wno-for-loop-analysis -Wno-string-concatenation
 endif
 ifeq ($(CFLAGS_$(BUILD)),)
 $(error BUILD=$(BUILD) is not one of release, debug, asan, tsan, fuzz)

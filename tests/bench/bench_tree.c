@@ -156,7 +156,10 @@ static void measure_large(void)
     static struct proof p = {
         .leaf = LARGE / 2,
         .event_bytes = EVENT_BYTES,
-        .note = { .size = LARGE, .epoch = 1, .index = LARGE / BATCH, .by = { { 1, 1 }, { 4, 2 } } },
+        .note = { .size = LARGE,
+                  .epoch = 1,
+                  .index = LARGE / BATCH,
+                  .by = { { .node = 1, .region = 1 }, { .node = 4, .region = 2 } } },
     };
     struct frontier f;
     struct tiles t;

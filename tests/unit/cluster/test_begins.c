@@ -250,10 +250,9 @@ static void a_new_node_begins_where_the_others_do(void **state)
 
     (void)state;
     (void)change_begin(regions_node[regions_leader_of(ANYWHERE)].c, &r, told, &added);
-    for (unsigned ms = 0; !added; ms++) {
-        assert_true(ms < WAIT_MS);
+    for (unsigned ms = 0; !added && ms < WAIT_MS; ms++)
         regions_turn();
-    }
+    assert_true(added);
     regions_settle(1, FOUNDERS + 1);
     assert_int_equal(log_first_index(regions_node[FOUNDERS + 1].c->log), first);
     regions_stop(FOUNDERS + 1);

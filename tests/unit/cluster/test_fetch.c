@@ -589,7 +589,7 @@ static void a_compressed_body_is_decompressed_or_refused(void **state)
 {
     uint8_t *body = aligned_alloc(8, PEER_POST_MAX), *plain = aligned_alloc(8, PEER_POST_MAX),
             *to = aligned_alloc(8, PEER_POST_MAX);
-    struct peer_decompressor u = { NULL };
+    struct peer_decompressor u = {};
     struct peer_wire_entry *second = (void *)(body + PEER_FETCHED_BYTES + PEER_ENTRY_BYTES);
     struct peer_fetched m;
     unsigned refused = 0;

@@ -93,7 +93,7 @@ static int take_as(uint64_t first, uint64_t last, uint64_t named_last, uint64_t 
 {
     static const uint8_t key[HASH_KEY_BYTES] = { 7 };
     struct pack_job j = { .request = { .first = first, .last = last } };
-    struct pack_append a = { TEMPORARY, .name = { first, named_last } };
+    struct pack_append a = { TEMPORARY, .name = { .first = first, .last = named_last } };
     struct packed *p;
     int e;
 

@@ -103,7 +103,8 @@ static void assert_given_up(uint64_t id, uint64_t events)
 
 static void nothing_is_written_without_news(void **state)
 {
-    struct report r = { .progress = { a, a, place_make(EVENTS_INDEX + 9, 0) } };
+    struct report r = { .progress = {
+                            .rule = a, .placed = a, .place = place_make(EVENTS_INDEX + 9, 0) } };
 
     recorder_report(&recorder, &r, false);
     r.progress.health.waiting_ns = clock_unix_ns() + 3600 * NS_PER_S; /* less than a second ago */

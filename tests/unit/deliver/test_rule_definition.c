@@ -338,8 +338,8 @@ static void a_rule_that_takes_its_own_events_is_a_loop(void **state)
         STEP("a", "trade, x", "x"),
         "{name: a, pattern: all, target: {log: x}}",
         "{name: a, pattern: {symbol: [A]}, target: {file: f}, on_success: {log: x}}",
-        "{name: a, pattern: {type: [{anything-but: trade}]}, target: {file: f}, on_failure: {log: "
-        "x}}",
+        ("{name: a, pattern: {type: [{anything-but: trade}]}, target: {file: f}, on_failure: {log: "
+         "x}}"),
         "{name: a, pattern: {$or: [{type: [trade]}, {source: [s]}]}, target: {log: x}}",
     };
 

@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <cmocka.h>
+#include <float.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -48,7 +49,7 @@ static int significant_digits(const char *text)
 /* The text is read back as x, and has the digits of printf(). With one digit fewer it is not x. */
 static void check(double x, bool is_float)
 {
-    char same[BODY_NUMBER_BYTES], shorter[BODY_NUMBER_BYTES];
+    char same[2 * DBL_MAX_10_EXP], shorter[sizeof same];
 
     x = is_float ? (float)x : x;
     const char *text = text_of(x, is_float);

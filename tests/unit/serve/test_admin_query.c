@@ -135,7 +135,10 @@ static void a_refused_query_gets_no_part_of_a_file(void **state)
         { .has_output = true, .output.format = sluice_v1_QueryOutput_Format_CSV, .from_ns = 13 },
         { .has_output = true, .output.format = sluice_v1_QueryOutput_Format_ARROW + 1 },
         { .has_output = true, .output.times = sluice_v1_QueryOutput_Times_MS + 1 },
-        { .has_output = true, .output = { sluice_v1_QueryOutput_Format_ARROW, "", true, 19 } },
+        { .has_output = true,
+          .output = { .format = sluice_v1_QueryOutput_Format_ARROW,
+                      .rounds = true,
+                      .decimals = 19 } },
         { .has_output = true, .output.columns = "time,prize" },
     };
     struct fixture *x = *state;

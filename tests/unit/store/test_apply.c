@@ -308,7 +308,7 @@ static void hold_names(unsigned first, unsigned end)
                                            .epoch = 1,
                                            .index = 1 };
         memset(c[i].name, 'n', sizeof c[i].name - 1);
-        snprintf(c[i].name, 5, "%04u", i);
+        snprintf(c[i].name, sizeof c[i].name, "%04u", i);
         c[i].name[4] = '-';
         memset(c[i].holder, 'h', sizeof c[i].holder - 1);
         memset(c[i].pattern, 'p', sizeof c[i].pattern - 2);

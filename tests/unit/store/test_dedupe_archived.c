@@ -216,7 +216,8 @@ static void remove_stubs(void)
 
 static void a_second_get_opens_no_stub(void **state)
 {
-    struct store_find f = { .archive = { late_event(0).key, 0, UINT64_MAX, 1, 0 } };
+    struct store_find f = { .archive = {
+                                .key = late_event(0).key, .max_ns = UINT64_MAX, .first = 1 } };
     struct store *store;
 
     archive();

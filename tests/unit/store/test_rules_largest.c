@@ -103,9 +103,13 @@ static void add_news(const sluice_v1_RuleState *rule)
     const uint64_t most = UINT64_MAX;
     sluice_v1_RuleProgress p = { .rule = rule->id,
                                  .has_counts = true,
-                                 .counts = { most, most, most, most, most },
+                                 .counts = { .delivered = most,
+                                             .failures = most,
+                                             .failed = most,
+                                             .compensated = most,
+                                             .redriven = most },
                                  .has_health = true,
-                                 .health = { 1, true, "", most, most } };
+                                 .health = { 1, true, "", most, most, 0 } };
     sluice_v1_RuleAlarm a = { rule->id, 2, UINT32_MAX, most, "", true, rule->changed };
 
     memset(p.health.error, 'e', sizeof p.health.error - 1);
