@@ -17,11 +17,12 @@ STRICT  := $(if $(WERROR),-Werror)
 CLANG   := $(if $(shell command -v clang-22),clang-22,clang)
 HAS_GCC := $(shell [ "$$(gcc -dumpversion 2>/dev/null | cut -d. -f1)" -ge 16 ] 2>/dev/null && echo 1)
 CC      := $(if $(and $(HAS_GCC),$(filter-out fuzz,$(BUILD))),gcc,$(CLANG))
-CXX     := $(subst clang,clang++,$(subst gcc,g++,$(CC)))
+IS_CLANG := $(findstring clang,$(CC))
+CXX     := $(if $(IS_CLANG),$(CLANG:clang%=clang++%),g++)
 CSTD    := -std=gnu23
 # Without this, GCC lets `{ 0 }` clear only a union's first member, and leaves padding as it is. Structs with both are
 # stored and sent. clang clears them by itself.
-ZEROED  := $(if $(findstring clang,$(CC)),,-fzero-init-padding-bits=all)
+ZEROED  := $(if $(IS_CLANG),,-fzero-init-padding-bits=all)
 WARN    := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith \
            -Wvla -Wformat=2 -Wundef -Wno-unused-parameter $(STRICT)
 ARCH    := $(shell uname -m)
@@ -46,7 +47,7 @@ GOLD           := $(if $(shell command -v ld.gold),-fuse-ld=gold)
 LDFLAGS_asan   := -fsanitize=address,undefined $(GOLD)
 LDFLAGS_tsan   := -fsanitize=thread $(GOLD)
 LDFLAGS_fuzz   := -fsanitize=address,undefined $(GOLD)
-ifneq ($(findstring clang,$(CC)),)
+ifdef IS_CLANG
 WARN    += -Wno-gnu-alignof-expression -Wno-gnu-variable-sized-type-not-at-end
 endif
 ifeq ($(CFLAGS_$(BUILD)),)

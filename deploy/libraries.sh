@@ -24,7 +24,7 @@ for need in "compiler:${cc[0]}" "program:$pkg_config" "$@"; do
       if printf '#if __GNUC__ < 16 && __clang_major__ < 22\n#error\n#endif\n' | "$second" -E -x c - >/dev/null 2>&1; then
         found "${second##*/}" "$("$second" -dumpversion)"
       else
-        lacks "$second" "GCC 16, clang 22, or newer"
+        if [[ $second == *clang* ]]; then lacks "$second" "22 or newer"; else lacks "$second" "16 or newer"; fi
       fi ;;
     header)
       if "${cc[@]}" -E -include "$third" -x c /dev/null >/dev/null 2>&1; then found "$second" found; else lacks "$second" "$third"; fi ;;
