@@ -223,16 +223,17 @@ $(OUT)/wan: $(OUT)/tests/netns/wan.o
 	@echo "  LD $@"
 	@$(CC) $(LDFLAGS) -o $@ $^
 
-# That it is enough, and that C++ takes its header.
+# That it is enough, and that C++ takes its header, also that of users with an older compiler.
 UNIT += $(OUT)/unit/test_libsluice_cxx
 $(OUT)/unit/test_libsluice_cxx: tests/unit/client/test_libsluice_cxx.cc $(OUT)/libsluice.a
 	@mkdir -p $(@D)
+	@$(CXX) -std=c++17 -Wall -Wextra $(STRICT) -Iuserspace -fsyntax-only $<
 	@$(CXX) -std=c++23 -Wall -Wextra $(STRICT) -Iuserspace $(CFLAGS_$(BUILD)) $(LDFLAGS) -o $@ $^ -lprotobuf-nanopb -lssl -lcrypto -lpthread
 
 # Programs as users of the last release wrote them, with the library of now. Its header comes first, in place of the frozen one.
 $(OUT)/released/%: tests/released/%.c $(OUT)/libsluice.a
 	@mkdir -p $(@D)
-	@$(CC) -Wall -Wextra $(STRICT) -include userspace/client/sluice.h -Iuserspace/client $(CFLAGS_$(BUILD)) $(LDFLAGS) -fPIE -o $@ $^ -lprotobuf-nanopb -lssl -lcrypto -lpthread
+	@$(CC) -std=gnu17 -Wall -Wextra $(STRICT) -include userspace/client/sluice.h -Iuserspace/client $(CFLAGS_$(BUILD)) $(LDFLAGS) -fPIE -o $@ $^ -lprotobuf-nanopb -lssl -lcrypto -lpthread
 
 # The made-up daemon has its log in memory, so it stands in for the query engine (tests/lib/fake_admin.c).
 $(addprefix $(OUT)/,unit/test_admin_query unit/test_admin_remote unit/test_http_serve fuzz/fuzz_admin): \

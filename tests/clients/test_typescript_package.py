@@ -92,7 +92,7 @@ def project() -> Iterator[Path]:
             (where / f"{name}.mjs").write_text(block(title, "js"))
         shutil.copytree(Path(ROOT, "deploy/examples/typescript"), where, dirs_exist_ok=True)
         shutil.copy(Path(ROOT, "tests/clients/typescript/kinds.mts"), where)
-        run(where, "node_modules/.bin/tsc --strict --module nodenext --target es2026 --lib es2026 --types node "
+        run(where, "node_modules/.bin/tsc --strict --module node16 --target es2022 --lib es2022 --types node "
                    "--skipDefaultLibCheck --allowJs --checkJs --outDir out *.mts *.mjs")
         yield where
 
