@@ -174,7 +174,8 @@ static void note_untold(struct program *p, const struct record_source *log)
         p->untold = 0;
         return;
     }
-    if (p->after.index != 0 || was == NULL || h->parent != was || p->told_in == h)
+    if (p->after.index != 0 || was == NULL || h->parent != was ||
+        (p->told_in == h && !p->awaits_rollback))
         return;
     for (uint64_t i = was->committed; i > p->named_index; i--) {
         if (p->has[i] != 0 && epoch_at(h, i) != epoch_at(was, i) &&
