@@ -59,7 +59,7 @@ static __always_inline __u64 frame_bytes(const struct xdp_md *ctx)
 {
     __u64 bytes = (__u64)((long)ctx->data_end - (long)ctx->data);
 
-    __asm__ volatile("" : "+r"(bytes));
+    OPAQUE(bytes);
     return bytes;
 }
 

@@ -461,7 +461,7 @@ def test_repair_of_a_pack():
     cluster[1].insist("cluster", "transfer", "1")
     fill_with_packs(cluster[1])
     cluster.together()
-    wait_until(lambda: len(packs(node)) == 1 and sum(n[0] == "0" for n in segments(node)) == 1, "all is in one pack")
+    wait_until(lambda: len(packs(node)) == 1 and len(segments(node)) == 1, "all is in one pack")
     node.stop()
     damaged, = packs(node)
     os.truncate(damaged, 4096)
@@ -483,10 +483,10 @@ def test_restart_during_the_repair_of_a_pack():
     plain.start()
     fill_with_packs(cluster[1])
     cluster.together()
-    wait_until(lambda: len(packs(node)) == 1 and sum(n[0] == "0" for n in segments(node)) == 1, "all is in one pack")
+    wait_until(lambda: len(packs(node)) == 1 and len(segments(node)) == 1, "all is in one pack")
     node.kill()
     remove_from_log(node, ".pack", ".idx", ".tmp")  # the node would get the room of the others
-    for name in sorted(n for n in segments(plain) if n[0] == "0")[:5]:  # as an interrupted repair leaves them
+    for name in segments(plain)[:5]:  # as an interrupted repair leaves them
         shutil.copy(os.path.join(plain.data, "log", name), os.path.join(node.data, "log"))
     take_space(node, leave=MIB // 4)
     node.start()
