@@ -139,6 +139,25 @@ def test_status() -> None:
         expect(b"up to date" in node.cli("table", "status").stdout, "the table is still behind")
 
 
+def test_narrow_files_before_wide_ones() -> None:
+    """one commit has files of trades, and then files with a schema's columns, whose row groups use the same buffers"""
+    firm = proto("".join("int64 f%d = %d;" % (n, n) for n in range(1, 41)))
+    values = {"f%d" % n: n for n in range(1, 41)}
+    days = [time.time_ns() - n * table_rig.DAY_NS for n in range(6, -1, -1)]
+    with node_with_table("widths") as node:
+        node.set("skew.past_ms", "31622400000")
+        number = firm.register(node)
+        events = [ev.Event(type=ev.TRADE, source="s", id=b"trade-%d" % n, symbol="A", timestamp_ns=day,
+                           trade=ev.Trade(price=1, size=1)) for n, day in enumerate(days)]
+        for n, day in enumerate(days[-2:]):
+            events.append(ev.Event.FromString(event(number, firm["firm.Execution"](**values), "wide-%d" % n)))
+            events[-1].timestamp_ns = day
+        stored(node.port, [e.SerializeToString() for e in events])
+        look = Look(node)
+        expect_equal(len(set(look.file_of.values())), len(events), "the files")
+        expect_equal(look.values, dict.fromkeys(("wide-0", "wide-1"), tuple(values.values())), "the values")
+
+
 def test_failover() -> None:
     """the failover cuts a revision, and the new region gives its column's id to another field"""
     cluster = Cluster("regions", 6, tls=False, second_region=4, table__url=pathlib.Path(WORK, "both"), **CALM)

@@ -62,7 +62,8 @@ struct parquet {
 struct parquet_group {
     struct parquet_encoder *encoder;
     struct buffer pages;
-    struct parquet_chunk chunk[];
+    struct parquet_chunk *chunk; /* one for each leaf */
+    size_t chunk_room;
 };
 
 static unsigned leaves_of(const struct column *c)
@@ -336,10 +337,9 @@ static int encode(struct parquet_encoder **encoder, struct column_sink sink, str
 
 int parquet_encode(struct parquet_group **group, struct column_batch *b)
 {
-    struct parquet_group *g = *group =
-        *group ?: calloc(1, sizeof *g + all_leaves(&b->schema) * sizeof *g->chunk);
+    struct parquet_group *g = *group = *group ?: calloc(1, sizeof *g);
 
-    if (g == NULL)
+    if (g == NULL || !ALLOC_GROW(g->chunk, g->chunk_room, all_leaves(&b->schema)))
         return -ENOMEM;
     g->pages.bytes = 0;
     return encode(&g->encoder, (struct column_sink){ keep_page, &g->pages }, b, g->chunk);
@@ -351,6 +351,7 @@ void parquet_group_close(struct parquet_group *g)
         return;
     parquet_encoder_close(g->encoder);
     free(g->pages.data);
+    free(g->chunk);
     free(g);
 }
 
