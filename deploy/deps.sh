@@ -15,7 +15,7 @@
 #   kubernetes    container, containerd and its network, for `make test-kubernetes`
 #   web           test, a browser and npm, for `make test-web`
 #   ecosystem     test, npm and Go, for `make test-ecosystem`
-#   clients       only npm, Java and their tools, for `make clients`; `make test-clients` also needs the next one
+#   clients       only Java, Node.js 26 and their tools, for `make clients`; `make test-clients` also needs the next one
 #   postgresql    test, PostgreSQL and its driver for Python, for `make test-clients`
 #   peers         test, and the programs of others that `make bench-peers` measures
 #   site          only MkDocs, for `make docs-site`
@@ -31,6 +31,7 @@ say() { printf 'deps: %s\n' "$*" >&2; }
 
 # --- the sets, by the names of Debian 13 -------------------------------------------------------------
 packages=()
+needs_new_node=''
 add() {
   local p
   for p; do [[ " ${packages[*]} " == *" $p "* ]] || packages+=("$p"); done
@@ -82,6 +83,7 @@ add_set() {
     web) add_set test; add chromium npm ;;
     ecosystem) add_set test; add npm golang-go golang-golang-x-mod-dev ;;
     clients)
+      needs_new_node=1
       add nodejs npm default-jdk-headless protobuf-compiler libprotobuf-java
       add junit5 checkstyle libgoogle-gson-java # the checks and the adapter of the Java package
       add libsqlite3-dev                        # the exactly-once example in C
@@ -133,6 +135,11 @@ esac
 raft=0.22.1
 is_raft() { dpkg --compare-versions "$1" ge "$raft~" && dpkg --compare-versions "$1" lt "$raft+"; }
 
+# The TypeScript package needs this version, and the tests of sluice-runner work with any.
+node=26
+is_node() { [ -z "$needs_new_node" ] || dpkg --compare-versions "$1" ge "$node~"; }
+has_node() { command -v node >/dev/null && is_node "$(node -p process.versions.node)"; }
+
 # Another libraft counts as not installed, and the right one counts even if it was built from its source.
 # A compiler that is there under another package's name will do.
 find_missing() {
@@ -147,7 +154,7 @@ find_missing() {
       libraft-dev) pkg-config --exact-version=$raft raft 2>/dev/null ;;
       gcc | g++ | clang-format | npm | containerd) command -v "$p" >/dev/null ;;
       nginx-light) [ -x /usr/sbin/nginx ] ;; # the service of one that is there stays as it is
-      nodejs) command -v node >/dev/null ;;
+      nodejs) has_node ;;
       default-jdk-headless) command -v javac >/dev/null ;;
       *) [ -n "${have[$p]-}" ] ;;
     esac || missing+=("$p")
@@ -198,8 +205,12 @@ fi
 # out, so that it installs the rest.
 declare -A offered=()
 while IFS=' |' read -r p v _; do
-  if [ "$p" != libraft-dev ] || is_raft "$v"; then offered[$p]=${offered[$p]-$v}; fi
+  case $p in
+    libraft-dev) is_raft "$v" ;;
+    nodejs) is_node "${v#*:}" ;;
+  esac && offered[$p]=${offered[$p]-$v}
 done < <(apt-cache madison "${missing[@]}" 2>/dev/null | grep ' Packages$')
+! is_missing nodejs || [ -n "${offered[nodejs]-}" ] || unset 'offered[npm]' # it would bring the old Node.js
 todo=()
 for p in "${missing[@]}"; do
   case $p=${offered[$p]-} in
@@ -232,6 +243,8 @@ done
 find_missing
 if [ ${#missing[@]} -gt 0 ]; then
   say "could not get: ${missing[*]/#libraft-dev/libraft-dev $raft}"
+  [ -z "$needs_new_node" ] || ! is_missing nodejs ||
+    say "the TypeScript package needs Node.js $node or later: install it from nodejs.org, and put it first in PATH"
   ! is_missing libraft-dev || say "docs/operate/install.md says how to build libraft $raft from its source"
   exit 1
 fi
