@@ -354,6 +354,20 @@ def test_shares():
         client.subscribe(start="2 ms ago")
 
 
+def test_end_before_the_first_record():
+    """the node's last frame then has no position, and each kind of loop ends without an event"""
+    async def in_task(subscription):
+        return [event async for event in subscription]
+
+    client.send(trades(1), source="later")
+    for name in None, "ended":
+        early = dict(name=name, start="3 days ago", end="2 days ago")
+        assert list(client.subscribe(**early)) == []
+        assert list(client.subscribe(**early).batches()) == []
+        assert asyncio.run(in_task(client.subscribe(**early))) == []
+    assert ids(client.subscribe("ended", where={"source": ["later"]}, start="first", end="now")) == [0]
+
+
 def test_json_web_tokens():
     """a loop goes on with the next token when one expires, and no error shows a token"""
     key, keys = Key("k"), pathlib.Path(WORK, "keys.json")

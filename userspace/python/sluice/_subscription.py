@@ -471,7 +471,7 @@ class Reader(Loop[T]):
 
     def ends_too_early(self, position: str) -> bool:
         """For a follower, "now" may be before the events that this client has sent. Then the loop asks again."""
-        if tuple(map(int, position.split("-")[:2])) >= self.written:
+        if (Position(position).order()[:2] or (0, 0)) >= self.written:  # there is no position before the first record
             return False
         if self.connection and are_unordered(self.connection.epoch, self.written[0]):
             return False  # a restore has replaced the log that had these events
