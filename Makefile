@@ -390,7 +390,7 @@ bench-page: clients ## measure for docs/reference/performance.md and the README,
 build/commit-%/build/release/sluiced:
 	@rm -rf build/commit-$* && mkdir -p build/commit-$*
 	@git archive -o build/commit-$*.tar $* && tar -xf build/commit-$*.tar -C build/commit-$* && rm build/commit-$*.tar
-	@$(MAKE) -s -j$$(nproc) -C build/commit-$* BUILD=release PLANT= WERROR= CC='$(CC) $(ZEROED)' BPF_CC=$(BPF_CC) all >/dev/null
+	@$(MAKE) -s -j$$(nproc) -C build/commit-$* BUILD=release PLANT= WERROR= all >/dev/null
 
 bench-release: build/commit-$(RELEASE)/build/release/sluiced ## measure this build and the commit RELEASE (default: the last release) in pairs
 	@$(MAKE) -s -j$$(nproc) BUILD=release all build/release/bench/bench_release

@@ -117,10 +117,7 @@ bool packer_look(struct cluster *c, struct pack_policy *policy, uint8_t ret_key[
     policy->alone = (free_bytes >= 0 && (uint64_t)free_bytes < c->config.log.segment_bytes) ||
                     node_now_ns(c) < c->lends_until_ns;
     policy->only_mends = !is_on(c, &genesis);
-    policy->uses_stripes = cluster_writes(c, PEER_VERSION_DEFAULTS); /* K4 */
-#ifdef PLANT_STRIPES_PACKED_EARLY
-    policy->uses_stripes = true;
-#endif
+    policy->uses_stripes = cluster_writes(c, PEER_VERSION_MIN); /* K4 */
     memcpy(ret_key, genesis.hash_key, HASH_KEY_BYTES);
     return true;
 }

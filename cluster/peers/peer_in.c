@@ -261,7 +261,7 @@ static bool in_hello(struct peer_in *in, const struct peer_frame *f)
         notes = -EACCES;
         refusal = (struct refusal){ .code = REFUSAL_VERSION };
         snprintf(refusal.sentence, sizeof refusal.sentence,
-                 "node %u has not finished an upgrade to 0.8, so it cannot run beside node %u: "
+                 "node %u has not finished an upgrade to 0.9, so it cannot run beside node %u: "
                  "stop all nodes and start them with the new release, or take node %u back",
                  h.node, self.node, self.node);
     }

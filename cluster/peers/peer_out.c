@@ -223,7 +223,7 @@ static void out_welcomed(struct peer_out *o, const struct peer_frame *f)
                     o->port, w.version);
 }
 
-/* A release before 0.8 only names the versions. A node that has seen the upgrade to 0.8 finished
+/* A release before 0.9 only names the versions. A node that has seen the upgrade to 0.9 finished
  * has no such peer, and a node without a cluster has nothing to upgrade. */
 static const char *refusal_advice(const struct cluster *c, const struct refusal *r)
 {

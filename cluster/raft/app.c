@@ -82,11 +82,8 @@ void app_tell_base(struct cluster *c)
 
 void app_tell_packs(struct cluster *c)
 {
-    bool is_finished = cluster_writes(c, PEER_VERSION_DEFAULTS);
+    const bool is_finished = cluster_writes(c, PEER_VERSION_MIN); /* D1 */
 
-#ifdef PLANT_DEDUPE_DROPS_EARLY
-    is_finished = true;
-#endif
     if (c->app.packed != NULL && c->log != NULL)
         c->app.packed(c->app.arg, is_finished ? log_packed_end(c->log) : 0);
 }

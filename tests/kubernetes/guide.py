@@ -1,7 +1,7 @@
 """guide.py [STEP...] - runs the commands of docs/operate/kubernetes.md, and disrupts the cluster while events flow.
 
 run.sh starts Kubernetes, and runs this file inside its namespaces. Each step continues the one before. With arguments,
-only those steps run, and all but `upgrade_from_0_8` need `start`. The loss of datagrams is reported, and not judged.
+only those steps run, and all but `upgrade_from_0_9` need `start`. The loss of datagrams is reported, and not judged.
 """
 import base64
 import contextlib
@@ -105,15 +105,15 @@ def events_flow() -> Iterator[None]:
     print("     " + flow.check(acknowledged))
 
 
-def upgrade_from_0_8() -> None:
-    """a cluster from the manifests and the image of 0.8 keeps its volumes and its quorum"""
+def upgrade_from_0_9() -> None:
+    """a cluster from the manifests and the image of 0.9 keeps its volumes and its quorum"""
     new_desk("earlier")
     file = guide_file()
-    del file["kubernetes"], file["time_zone"]
-    save(file | {"image": file["image"].replace("0.9", "0.8")})
-    run(f"PATH={releases.build(releases.COMMITS['0.8'], 'sluice')}:$PATH\n" +
+    del file["kubernetes"]
+    save(file | {"image": file["image"].replace("0.10", "0.9")})
+    run(f"PATH={releases.build(releases.COMMITS['0.9'], 'sluice')}:$PATH\n" +
         commands("Start the cluster")[0])
-    assert " 0.8." in run("kubectl exec sluice-node-1-0 -- sluiced --version")
+    assert " 0.9." in run("kubectl exec sluice-node-1-0 -- sluiced --version")
     volumes, old_pods = uids("pvc"), uids("pods")
     save(file | {"kubernetes": {key: MORE_KEYS[key] for key in ("labels", "annotations", "tolerations")}})
     upgrade, finish = commands("Upgrade or restart")
@@ -395,7 +395,7 @@ def fail_over() -> None:
 def main() -> None:
     os.environ["PATH"] = BIN + ":" + os.environ["PATH"]
     assert run("ip route show default") == ""
-    steps = [upgrade_from_0_8, start, clients, addresses, leaked_token, new_file, drain, hang, delete_all_pods,
+    steps = [upgrade_from_0_9, start, clients, addresses, leaked_token, new_file, drain, hang, delete_all_pods,
              slow_start, replace, restore, fail_over]
     for step in [{step.__name__: step for step in steps}[name] for name in sys.argv[1:]] or steps:
         began = time.monotonic()

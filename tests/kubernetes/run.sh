@@ -12,14 +12,14 @@ conda=("etcd=3.4" "coredns=1.8" kubernetes-{server,node,client}"=1.34")
 export PATH=$PATH:$home/programs/bin PYTHONPATH=$top/tests/e2e/rigs SLUICE_BIN=$top/build/release
 cluster() { "$top/tests/kubernetes/cluster.sh" "$1" "$work" "${@:2}"; }
 
-# The image of 0.8 is today's with the programs of 0.8, because both releases have the same Containerfile.
+# The image of 0.9 is today's with the programs of 0.9, because both releases have the same Containerfile.
 if [ "${1-}" = images ]; then
   start_podman
   build_image
-  podman tag localhost/sluice registry.example.org/sluice:0.9.0
+  podman tag localhost/sluice registry.example.org/sluice:0.10.0
   printf 'FROM localhost/sluice\nCOPY sluiced /usr/sbin/\nCOPY sluice /usr/bin/\n' >"$home/earlier/Containerfile"
-  quietly podman build --isolation=chroot --pull=never -t registry.example.org/sluice:0.8.0 "$home/earlier"
-  quietly podman save --multi-image-archive -o "$home/images.tar" registry.example.org/sluice:0.{8,9}.0
+  quietly podman build --isolation=chroot --pull=never -t registry.example.org/sluice:0.9.0 "$home/earlier"
+  quietly podman save --multi-image-archive -o "$home/images.tar" registry.example.org/sluice:0.{9,10}.0
   exit
 fi
 
@@ -37,7 +37,7 @@ if [ "$(cat "$home/programs/installed" 2>/dev/null)" != "${conda[*]}" ]; then
 fi
 mkdir -p "$home/earlier"
 for program in sluiced sluice; do
-  built=$(/usr/bin/python3 -B -c "import releases; print(releases.build(releases.COMMITS['0.8'], '$program'))")
+  built=$(/usr/bin/python3 -B -c "import releases; print(releases.build(releases.COMMITS['0.9'], '$program'))")
   cp "$built/$program" "$home/earlier"
 done
 rm -f "$home/images.tar"

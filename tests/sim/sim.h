@@ -110,7 +110,6 @@
     X(RECENT_PACK, "a recent pack is uploaded")                                                    \
     X(PACK_MARKED_BAD, "a pack is marked as damaged")                                              \
     X(STRIPE_ALTERED, "a stripe's writer alters a record")                                         \
-    X(STRIPES_AFTER_FINISH, "stripes follow the finish of an upgrade")                             \
     X(DUPLICATE_IN_STRIPE, "a duplicate is found in the stripe of a local pack")                   \
     X(PACK_REPLACED, "an archived pack is uploaded again")                                         \
     X(SIZES_DIFFER, "entries are freed among segments of different sizes")                         \

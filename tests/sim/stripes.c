@@ -6,9 +6,6 @@
  *
  * Checked (docs/design/columns.md):
  *   K2  no pack with an altered record takes the place of its segments
- *   K4  no node writes a stripe before the upgrade is finished. So none can lend or upload one
- * and (docs/design/dedupe.md):
- *   D1  no key leaves the runs for a local pack before the upgrade is finished
  */
 #include "tests/sim/copies.h"
 
@@ -17,7 +14,6 @@
 #include "cluster/columns/stripe_writer.h"
 #include "cluster/node/node_call.h"
 #include "cluster/peers/peer.h"
-#include "store/dedupe/fingerprints.h"
 #include "store/dedupe/search.h"
 #include "tests/sim/stripes.h"
 
@@ -55,15 +51,6 @@ void stripes_step(struct sim_node *n)
     n->turn_ns = sim.now_ns;
 }
 
-WRAP(fingerprints_reach);
-uint64_t __wrap_fingerprints_reach(const char *dir, uint64_t after, uint64_t to)
-{
-    if (is_unfinished())
-        violation("D1: node %u gives up dedupe runs before the upgrade is finished",
-                  number_of(sim.current));
-    return __real_fingerprints_reach(dir, after, to);
-}
-
 WRAP(stripe_keys_find);
 int __wrap_stripe_keys_find(struct sealed_kept *kept, const struct sealed_pack *p,
                             const struct pack_stripe *g, const struct dedupe_question *q,
@@ -90,10 +77,6 @@ int __wrap_stripe_writer_add(struct stripe_writer *w, const struct log_record *r
     const struct pack_job *j = writing[node];
     static alignas(8) uint8_t altered[BLOCK_PAYLOAD_MAX];
 
-    if (is_unfinished())
-        violation("K4: node %u writes a stripe before the upgrade is finished", node);
-    if (begins_unfinished())
-        reach(RARE_STRIPES_AFTER_FINISH);
     if (j == NULL || r->index != j->request.last - 1 || r->type != LOG_EVENTS ||
         j->request.origin != PACK_FROM_FRAMES || sim.healing || !chance(10))
         return __real_stripe_writer_add(w, r, payload, hash_key);

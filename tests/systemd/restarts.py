@@ -162,7 +162,7 @@ def a_rollback_starts() -> None:
         DAEMON.unlink()
         shutil.copy(program, DAEMON)
 
-    old, new = Path(build(COMMITS["0.8"]), "sluiced"), MACHINE / "root/sluiced"
+    old, new = Path(build(COMMITS["0.9"]), "sluiced"), MACHINE / "root/sluiced"
     shutil.copy(DAEMON, new)
     install(old)
     start_without_data()

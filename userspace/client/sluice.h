@@ -60,7 +60,7 @@
 extern "C" {
 #endif
 
-#define SLUICE_VERSION "0.9.0"
+#define SLUICE_VERSION "0.10.0"
 
 /* Later releases may append members to the structs. The symbol of a function that takes one of your
  * structs names the layout, so an object that was compiled with another layout does not link. Fill

@@ -4,7 +4,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>sluice</groupId>
   <artifactId>sluice-client</artifactId>
-  <version>0.9.0</version>
+  <version>0.10.0</version>
   <name>Sluice client</name>
   <description>Sends events to a Sluice cluster, and consumes them.</description>
   <licenses>

@@ -13,7 +13,7 @@ spec:
       volumes: [{ name: profile, secret: { secretName: sluice-client-trial, defaultMode: 0440 } }]
       containers:
         - name: trial
-          image: registry.example.org/sluice:0.9.0
+          image: registry.example.org/sluice:0.10.0
           command: [sluice, send, --generate, "30000", --rate, "100", --profile, /profile]
           volumeMounts: [{ name: profile, mountPath: /profile }]
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }

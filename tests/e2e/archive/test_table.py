@@ -11,7 +11,6 @@ import pytest
 
 import archive_rig
 import parquet_reader
-from releases import earlier, needs_releases
 from sluice_cluster import Cluster
 from sluice_node import BIN, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until
 from table_rig import DAY_NS, EAGER, expect_null_counts, expect_table, files, metadata
@@ -45,23 +44,6 @@ def test_every_column_has_a_null_count() -> None:
     expect_table(node, 10)
     expect_null_counts(node.status().table.location)
     node.stop()
-
-
-@needs_releases
-def test_null_counts_and_the_metadata_log_return_after_release_0_8() -> None:
-    """that release drops the counts of the manifests that it writes, and leaves a gap in the log"""
-    node = Node("back", table__url=pathlib.Path(WORK, "back-lake"), **EAGER)
-    for n, binaries in enumerate([earlier("0.8"), BIN] * 2, 1):
-        node.binaries = binaries
-        node.start()
-        stored(node.port, trades("feed-%d" % n, 5))
-        expect_table(node, 5 * n)
-        location = node.status().table.location
-        if binaries == BIN:
-            expect_null_counts(location)
-            logged = [int(e["metadata-file"].split("/v")[-1].split(".")[0]) for e in metadata(location)["metadata-log"]]
-            expect_equal(logged, list(range(logged[0], logged[-1] + 1)), "the versions in the log")
-        node.stop()
 
 
 def test_leaders():

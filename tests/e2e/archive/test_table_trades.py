@@ -159,19 +159,12 @@ def test_own_fields() -> None:
 
 @needs_releases
 def test_upgrade() -> None:
-    """release 0.8 can go on with the table until the upgrade is finished, and then the table migrates by itself"""
+    """this build and the previous release continue each other's table until the upgrade is finished"""
     node = node_with_table("upgrade")
     ticks: list[Tick] = []
-    for n, binaries in enumerate([earlier("0.8"), BIN] * 2):
+    for n, binaries in enumerate([earlier("0.9"), BIN] * 2):
         node.binaries = binaries
         with node:
             ticks += [tick(n * 86400, 100, trade_id=str(n)), tick(n * 86400 + 1, 7, corrects=str(n - 1))]
             send(node, *ticks[-2:])
-            node.insist("table", "status", "--wait")
-            rows = [r for of_file in table_rig.files(node.status().table.location).values() for r in of_file]
-            expect_equal([r["type"] for r in rows], ["trade"] * len(ticks), "the types before the finish")
-    with node:
-        expect(b"may count cancelled ones, until `sluice cluster" in node.insist("table", "status").stdout, "no note")
-        node.cli("cluster", "upgrade", "finish")
-        expect_trades(node, ticks)
-        expect_equal(node.json("table", "status")["outdated"], "", "the note after the migration")
+            expect_trades(node, ticks)

@@ -220,8 +220,8 @@ def test_a_node_with_a_newer_key_does_not_need_the_old_one() -> None:
 
 
 @needs_releases
-def test_a_leader_without_a_queue_for_pieces_lends_its_packs() -> None:
-    cluster, known = packed("unqueued", earlier("0.8"))
+def test_a_leader_of_the_previous_release_lends_its_packs() -> None:
+    cluster, known = packed("previous", earlier("0.9"))
     node = newcomer(cluster)
     cluster[1].insist("cluster", "add", node.place)
     expect(has_copies(cluster, node), "the packs are the leader's")

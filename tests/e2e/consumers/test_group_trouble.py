@@ -72,7 +72,7 @@ def crash(node: Node, name: str) -> None:
     wait_until_free(node, name)
 
 
-@pytest.mark.parametrize("release", ["today", "0.8"])
+@pytest.mark.parametrize("release", ["today", "0.9"])
 def test_a_crash_loop_is_named_and_one_skip_ends_it(release: str) -> None:
     tree = Path(ROOT) if release == "today" else Path(earlier(release)).parents[1]
     database, later, port = Path(WORK, release + ".db"), Path(WORK, release + ".later"), free_port()

@@ -10,13 +10,11 @@ import time
 import pytest
 import requests
 
-import releases
 from archive_rig import EAGER, archived, freed, send
 from report_rig import ANSWER, commit, covered, part, report
 from sluice_cluster import Cluster
 from sluice_node import (WAIT_S, WORK, Node, batch_bytes, client_frame, expect, expect_equal, field, free_port,
                          number_field, stored, trade, wait_until)
-from test_datagram_queue import started
 
 URL = "http://127.0.0.1:%d" % free_port()
 UDP = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -114,32 +112,6 @@ def test_sluice_send_is_tracked_without_a_setting() -> None:
         Producer("free").udp(at, 1, 3)
         has(at, Producer("free"), (2, 2))
         assert len(listed(at, "--runs")["runs"]) == 4
-
-
-@releases.needs_releases
-def test_the_mark_counts_only_after_the_upgrade() -> None:
-    """A node of release 0.8 would store some batches without their numbers."""
-    cluster = Cluster("marked", tls=False)
-    new = cluster[1].binaries
-    for at in cluster:
-        at.binaries = releases.earlier("0.8")
-    started(cluster)
-    for at in cluster:
-        at.stop()
-        at.binaries = new
-        at.start()
-        cluster.together()
-        for i, datagram in enumerate(tapped(at)):
-            UDP.sendto(datagram, ("127.0.0.1", cluster[1 + i % 3].port))
-        wait_until(lambda at=at: int(at.insist("query", "--count", "--barrier").stdout) == 5 * at.number,
-                   "all events are stored")
-    assert not listed(cluster[1], "--runs")["runs"]
-    cluster[1].insist("cluster", "upgrade", "finish")
-    cluster.together()
-    for datagram in tapped(cluster[1])[::2]:
-        UDP.sendto(datagram, ("127.0.0.1", cluster[1].port))
-    wait_until(lambda: ranges(cluster[1]) == [(2, 2), (4, 4)], "the lost datagrams are gaps")
-    cluster.stop()
 
 
 def test_life_of_a_gap():

@@ -13,7 +13,6 @@ from typing import Any, Iterator
 
 import pytest
 
-import releases
 import sluice
 from sluice_cluster import Cluster
 from sluice_node import BIN, WAIT_S, WORK, Node
@@ -101,14 +100,10 @@ def test_a_second_reading_is_refused_and_its_command_replaces_the_first(node: No
 
 
 @MISREADINGS
-@pytest.mark.parametrize("by", ["pipe", pytest.param("0.8", marks=releases.needs_releases)])
-def test_stored_events_reveal_an_unrecorded_reading(node: Node, wrong: list[str], by: str) -> None:
+def test_stored_events_reveal_an_unrecorded_reading(node: Node, wrong: list[str]) -> None:
     source = Source(node)
     path = file(source, trades())
-    if by == "pipe":
-        send_unrecorded(source, path, *wrong)
-    else:
-        source.send(path, *wrong, binaries=releases.earlier("0.8", "sluice"))
+    send_unrecorded(source, path, *wrong)
     before = stored(source)
     assert "another reading" in send_unrecorded(source, path, *RIGHT, code=4)
     said = send(source, path, *RIGHT, code=4)["said"]
@@ -149,22 +144,18 @@ def test_the_advice_of_python_replaces_all_slices(node: Node) -> None:
     assert [row[0] for row in stored(source)] == 2000 * ["01-05T15:00"] + 4000 * ["07-05T14:00"]
 
 
-@pytest.mark.parametrize("by", ["pipe", pytest.param("0.8", marks=releases.needs_releases)])
 @pytest.mark.parametrize("date, days, zone, wrong, code", [
     ("{:02}/01/2024 10:00", range(1, 13), "America/New_York", "mdy", 0),  # summer time begins between the two dates
     ("{:02}/03/2024 00:00", range(4, 8), "Asia/Tokyo", "mdy", 0),  # in UTC, it is the day before
     ("{:02}/03/2024 22:00", range(8, 29), "America/Chicago", "mdy", 4),  # the first load stops at the 13th
     ("{:02}-Mar-24 10:00", range(11, 16), "UTC", "ymd", 0)])
-def test_stored_events_reveal_a_wrong_order_of_the_date(node: Node, by: str, date: str, days: range, zone: str,
-                                                        wrong: str, code: int) -> None:
+def test_stored_events_reveal_a_wrong_order_of_the_date(node: Node, date: str, days: range, zone: str, wrong: str,
+                                                        code: int) -> None:
     source, truth = Source(node), Source(node)
     text = "time,symbol,price,size\n" + "".join(
         f"{date.format(day)}:{i:02},A,{day}{i:02},5\n" for day in days for i in range(20 if code == 0 else 1))
     path, words = file(source, text), ["--time-zone", zone, "--batch", "5", "--date-order"]
-    if by == "pipe":
-        send_unrecorded(source, path, *words, wrong, code=code)
-    else:
-        source.send(path, *words, wrong, code=code, binaries=releases.earlier("0.8", "sluice"))
+    send_unrecorded(source, path, *words, wrong, code=code)
     before = stored(source)
     said = send(source, path, *words, "dmy", code=4)["said"]
     assert "with other times" in said and stored(source) == before
@@ -185,16 +176,6 @@ def test_another_source_takes_a_copy_but_no_other_reading(node: Node, wrong: tup
     follow(second, said)
     assert second.name in send(copy, path, *RIGHT)["said"]
     assert stored(first) == [] and stored(second) == stored(copy) == stored(renamed)
-
-
-@releases.needs_releases
-def test_a_node_of_the_last_release_takes_a_load_with_a_warning() -> None:
-    node = Node("unguarded")
-    node.binaries = releases.earlier("0.8")
-    with node:
-        source = Source(node)
-        summary = send(source, file(source, trades()), *RIGHT)
-    assert summary["accepted"] == len(TRUTH) and "cannot check whether" in summary["said"]
 
 
 def test_the_same_command_is_refused_if_it_now_reads_the_file_differently(node: Node, tmp_path: pathlib.Path) -> None:

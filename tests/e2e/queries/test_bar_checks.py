@@ -18,8 +18,7 @@ from typing import Any
 import pytest
 
 from archive_rig import EAGER, state
-from releases import earlier
-from sluice_node import BIN, WORK, Node, ev, free_port, stored, trade as filler, wait_until
+from sluice_node import WORK, Node, free_port, stored, trade as filler, wait_until
 
 S = 10**9
 NOON = 1_709_640_000 * S  # on 5 March 2024, in UTC
@@ -222,37 +221,6 @@ def test_all_cases_in_every_form_of_the_log(apart: bool) -> None:
     with node:
         node.archive(last)
         node.check_cases()
-
-
-def test_the_data_of_release_0_8_is_checked_or_says_that_it_is_not() -> None:
-    def ask(symbol: str, *more: str, code: int = 0) -> bytes:
-        return bytes(old.cli("query", "--symbol", symbol, "--bars", "1m", *more, code=code).stderr)
-
-    def load(*symbols: str) -> int:
-        stored(old.port, [ev.Event(type=ev.TRADE, source="a", id=os.urandom(8), symbol=symbol,
-                                   timestamp_ns=time.time_ns() // LENGTHS["1d"] * LENGTHS["1d"],
-                                   trade=ev.Trade(price=1, size=1, currency=currency, conditions="I")
-                                   ).SerializeToString() for symbol in symbols for currency in ("GBX", "EUR")])
-        old.end_segment()
-        return int(old.status().last_index)
-
-    os.mkdir(bucket := os.path.join(WORK, "bucket-old"))
-    old = Market("old", **EAGER, archive__url=bucket)
-    old.binaries = earlier("0.8")
-    with old:
-        old.archive(load("ARCHIVED"))
-        assert b"unchecked" in ask("ARCHIVED")
-    old.configure({**old.keys, "archive.local_days": 30, "archive.delay_s_max": 3600})
-    with old:
-        load("LOCAL")
-    old.binaries = BIN
-    with old:
-        assert b"unchecked" in ask("ARCHIVED")
-        assert MIXED.encode() in ask("ARCHIVED", "--vwap", code=4) and MIXED.encode() in ask("LOCAL", code=4)
-        euros = "--where", '{"currency": ["EUR"]}'
-        assert b"counted in full" in ask("LOCAL", *euros)
-        old.cli("cluster", "upgrade", "finish")
-        assert SPECIAL.encode() in ask("LOCAL", *euros, code=4)
 
 
 @pytest.fixture(scope="module")

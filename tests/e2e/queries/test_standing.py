@@ -6,7 +6,6 @@ import dataclasses
 import datetime
 import glob
 import json
-import os
 import random
 import urllib.parse
 import urllib.request
@@ -17,8 +16,7 @@ from typing import Any
 import pytest
 
 from bar_model import DAY, S, Tick, amended
-from releases import earlier, needs_releases
-from sluice_node import BIN, Node, Stream, client_frame, ev, expect, expect_equal, free_port, wait_until, wire
+from sluice_node import Node, Stream, client_frame, ev, expect, expect_equal, free_port, wait_until, wire
 
 BEGIN_NS = 19800 * DAY
 Options = dict[str, Any]
@@ -267,30 +265,6 @@ def test_quotes_of_the_own_source_and_currency() -> None:
                {"symbol": "SIDES", "id": "s3", "timestamp": 3, "price": 31, "size": 1, "currency": "EUR"})
         expect_equal([(e["bidPrice"], e.get("askPrice")) for e in m.command({"with-quote": "true", "symbol": "SIDES"})],
                      [(31, None)], "the sides of two currencies")
-
-
-@needs_releases
-def test_a_node_of_0_8() -> None:
-    """the command warns that it lists the rows as they were sent, and its cached guess ends with the upgrade"""
-    m = Market("old")
-    m.node.binaries = earlier("0.8")
-    with m.node:
-        m.store([ev.Event(type=ev.TRADE, source="s", id=name, symbol="OLD", timestamp_ns=BEGIN_NS + n, trade=trade)
-                 for n, (name, trade) in enumerate([(b"a", ev.Trade(price=10, size=1)),
-                                                    (b"b", ev.Trade(price=999, size=500, corrects="5001"))])])
-        expect_equal([b"does not apply cancels" in m.node.cli("query", *more).stderr for more in ((), ("--as-sent",))],
-                     [True, False], "the warning")
-
-        def has_saved() -> bool:
-            m.store([ev.Event(type=ev.QUOTE, source="f", timestamp_ns=BEGIN_NS, quote=ev.Quote(bid_price=1))] * 20, 1)
-            return os.path.exists(m.node.data + "/log/latest")
-
-        wait_until(has_saved, "the last events are saved")
-        expect_equal([e["id"] for e in m.command({"latest": "true", "type": "trade"})], ["b"], "the guess")
-    m.node.binaries = BIN
-    with m.node:
-        expect_equal([e["id"] for e in m.command({"latest": "true", "type": "trade"})], ["a"], "the last trade")
-        expect_equal(m.node.cli("query", "--symbol", "OLD").stderr, b"", "warnings")
 
 
 def test_segments_of_other_types_are_not_read() -> None:

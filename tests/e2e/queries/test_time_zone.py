@@ -13,7 +13,6 @@ import pytest
 
 import sluice
 from archive_rig import EAGER, archived
-from releases import earlier
 from sluice_node import BIN, WAIT_S, WORK, Node, free_port, wait_until
 
 # One trade at 10:00 in each of these zones, with the zone as its source.
@@ -134,32 +133,6 @@ def test_the_configuration_fills_the_setting_but_never_replaces_it() -> None:
         assert sources(node, *RANGE, "--dir", node.data) == ["Asia/Tokyo"] and not has_problem()
         node.cli("config", "set", "time.zone", "UTC")
         wait_until(has_problem, "the status shows the difference")
-        assert sources(node, *RANGE) == ["UTC"]
-
-
-def test_until_the_upgrade_is_finished_only_queries_assume_new_york() -> None:
-    node = new_node("upgraded")
-    node.binaries = earlier("0.8")
-    with node:
-        send_ten_o_clock(node)
-        assert b"New York" in node.cli("query", *RANGE).stderr
-    node.binaries = BIN
-    with node:
-        for place in (), ("--dir", node.data):
-            assert sources(node, *RANGE, *place) == ["America/New_York"]
-            assert b"New York" in node.cli("query", *RANGE, *place).stderr
-        assert get(node, "/events?" + URL_RANGE)["warnings"] == ["new-york-time"]
-        assert get(node, "/gaps?" + URL_RANGE)["Sluice-Warnings"] == "new-york-time"
-        assert "warnings" not in get(node, "/events?from=2024-03-05T10:00Z")
-        with client_of(node) as client, pytest.warns(sluice.DateWarning, match="New York"):
-            client.subscribe(start=TIME)
-        for words in *CHANGES, ("restore", "--from", node.data, "--to", os.path.join(WORK, "never"), "--at", TIME):
-            assert b"until the upgrade is finished" in node.cli(*words, code=2).stderr, words
-        assert b"not finished" in node.cli("config", "set", "time.zone", "UTC", code=4).stderr
-        node.cli("cluster", "upgrade", "finish")
-        for place in (), ("--dir", node.data):
-            assert b"config set time.zone" in node.cli("query", *RANGE, *place, code=2).stderr
-        node.cli("config", "set", "time.zone", "UTC")
         assert sources(node, *RANGE) == ["UTC"]
 
 

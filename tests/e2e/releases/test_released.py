@@ -726,7 +726,7 @@ def test_lost(commit, source):
 
 @released("three.tar.xz")
 def test_three(commit):
-    """the stopped upgrade of three nodes, one of which was behind: two write the formats of 0.8 at once, the third
+    """the stopped upgrade of three nodes, one of which was behind: two write the formats of 0.9 at once, the third
     gets the same log, and the finish brings the newest formats"""
     _, expected = unpacked(commit, "three")
     cluster = KeptCluster("three", 3)

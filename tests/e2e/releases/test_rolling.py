@@ -5,14 +5,13 @@ releases.py builds that release, and says when these cases are skipped.
 import contextlib
 import json
 import re
-import time
 
 from pages import command_words, expect_shown, section
 from recorder import Pacer, Recorder, all_have_receipts, check_receipts, more_receipts, receipts, seeded
 from releases import earlier, needs_releases
 from rule_rig import lines
 from sluice_cluster import Cluster
-from sluice_node import BIN, Stream, expect, expect_equal, stored, trade, wait_until, wire
+from sluice_node import BIN, expect, expect_equal, stored, trade, wait_until, wire
 from test_datagram_queue import send, spilled, stored as stored_sequences
 from test_guides_runbook import run_loop
 from test_spill import drained, isolate
@@ -24,7 +23,7 @@ pytestmark = needs_releases
 
 def begin(cluster):
     for m in cluster:
-        m.binaries = earlier("0.8")
+        m.binaries = earlier("0.9")
     cluster.start()
     cluster.init(1)
     cluster.healthy()
@@ -61,7 +60,7 @@ def guided(cluster, recorders, binaries, *way):
         return done.returncode == 0 and json.loads(done.stdout)
 
     while (plan := wait_until(plan_when_safe, "it is safe to go on"))["step"] == "node":
-        expect_equal({m["node"]: m["release"] == "0.8.0" for m in plan["members"]},
+        expect_equal({m["node"]: m["release"] == "0.9.0" for m in plan["members"]},
                      {m.number: m.binaries != BIN for m in cluster}, "the releases")
         roles = [m["role"] for m in plan["members"] if not m["done"]]
         expect_equal(plan["next"]["role"], min(roles, key=["standby", "follower", "leader"].index), "the next node")
@@ -116,7 +115,7 @@ def test_there_and_back():
                 nobody_finishes()
             if step == 3:  # the voters are of both releases
                 kill_the_leader(cluster, recorders)
-        expect_equal(len(list(guided(cluster, recorders, earlier("0.8"), "--back"))), 6, "restarts")
+        expect_equal(len(list(guided(cluster, recorders, earlier("0.9"), "--back"))), 6, "restarts")
     for m in cluster:
         check_receipts(m, recorders)
         m.ledger()
@@ -125,35 +124,7 @@ def test_there_and_back():
         m.verify()
 
 
-def test_default_receipts_beside_0_8():
-    """each node waits for both regions from its own upgrade on, and keeps a `quorum` that 0.8 was told"""
-    def durabilities():
-        found = []
-        for m in cluster:
-            with Stream(m.port) as s:
-                found.append(s.batch([trade("defaults", b"%d" % time.time_ns())]).durability)
-        return found
-
-    def has_setting(value):
-        cluster[4].insist("config", "set", "durability.trade", value)
-        wait_until(lambda: value.encode() in cluster[4].cli("config", "get", "durability.trade").stdout, "the setting")
-
-    cluster = Cluster("defaults", 5, tls=False, second_region=4)
-    begin(cluster)
-    cluster[4].insist("config", "set", "region.wait_ms", "30000")
-    has_setting("quorum")
-    cluster[4].stop()
-    cluster[4].binaries = BIN
-    cluster[4].start()
-    cluster.healthy()
-    cluster.together()
-    expect_equal(durabilities(), [wire.QUORUM] * 5, "as chosen")
-    has_setting("auto")
-    expect_equal(durabilities(), [wire.REGION if m.number == 4 else wire.QUORUM for m in cluster], "the defaults")
-    cluster.stop()
-
-
-def test_groups_and_spills_beside_0_8():
+def test_groups_and_spills_beside_0_9():
     """a group continues under a leader of either release, and each release replays the other one's spill"""
     cluster = Cluster("edge", tls=False)
     begin(cluster)
@@ -171,7 +142,7 @@ def test_groups_and_spills_beside_0_8():
         expect_equal([int(e["trade"].get("sequence", 0)) for e in read], numbers, "the group's events")
         wait_until(lambda: all(map(has_left, cluster)), "the member has left")
 
-    for turn, (writer, reader) in enumerate(((earlier("0.8"), BIN), (BIN, earlier("0.8")))):
+    for turn, (writer, reader) in enumerate(((earlier("0.9"), BIN), (BIN, earlier("0.9")))):
         expect_equal(spilling.binaries, writer, "the release that spills")
         cluster.lead(old)
         cluster.together()
@@ -191,7 +162,7 @@ def test_guide() -> None:
     """a partly upgraded cluster prints the page's plan, and the page's commands complete the upgrade"""
     page = "docs/operate/upgrade.md"
     cluster, text = Cluster("guide"), section(page, "Install the release")
-    cluster[1].binaries = cluster[3].binaries = earlier("0.8")
+    cluster[1].binaries = cluster[3].binaries = earlier("0.9")
     cluster.start()
     cluster.init()
     cluster.healthy()

@@ -9,13 +9,12 @@ import shutil
 import socket
 import socketserver
 import struct
-import subprocess
 import tarfile
 import threading
 
 import pytest
 
-from archive_rig import archived, crc32c, pack_versions, send
+from archive_rig import archived, crc32c, pack_versions, send, send_large
 from kept_node import KeptCluster, events_of, take_log
 from releases import earlier, needs_releases
 from sluice_cluster import Cluster
@@ -47,34 +46,13 @@ def test_new_clusters_begin_finished():
     cluster.stop()
 
 
-@needs_releases
-def test_a_copy_inherits_a_rollback_only_after_the_finish() -> None:
-    node, backup = Node("copy"), os.path.join(WORK, "copy-backup")
-    node.binaries = earlier("0.8")
-    with node:
-        stored(node.port, [trade("old", b"1")])
-        node.cli("tail", "--group", "old", "--from", "first", "--count", "1")
-        wait_until(lambda: not any(s["held"] for s in node.json("subscription", "list")), "its commit is stored")
-        node.cli("backup", backup)
-    shutil.rmtree(node.data)
-    subprocess.run([earlier("0.8", "sluice") + "/sluice", "restore", "--from", backup, "--to", node.data], check=True)
-    with node:
-        stored(node.port, [trade("old", b"2")])
-        restart(node, BIN)
-        assert b"upgrade finish" in node.cli("subscription", "create", "new", "--from", "old", code=4).stderr
-        node.cli("cluster", "upgrade", "finish")
-        node.cli("subscription", "create", "new", "--from", "old")
-        assert b"starts again after" in node.cli("tail", "--group", "new", "--count", "1", code=1).stderr
-
-
-@needs_releases
 @pytest.mark.parametrize("chosen, later_changes, days", [(None, 0, "0"), ("90", 0, "90"), ("365", 0, "365"),
                                                          ("365", 40, "365")])
 def test_the_finish_lifts_only_a_year_that_nobody_chose(chosen: str | None, later_changes: int, days: str) -> None:
     def limits() -> list[str]:
         return [node.json("config", "get", key)[0]["value"] for key in ("retention.days", "retention.days.quote")]
     node = Node(f"year-{chosen}-{later_changes}")
-    node.binaries = earlier("0.8")
+    take_log(node, "0.8", "saved")  # the sample that has the default limit
     with node:
         node.set("retention.days.quote", "365")
         if chosen:
@@ -82,7 +60,6 @@ def test_the_finish_lifts_only_a_year_that_nobody_chose(chosen: str | None, late
         for n in range(later_changes):  # the node's memory and its log lose the choice, so only the trail has it
             node.set("skew.future_ms", str(60001 + n))
         node.cli("log", "prune", "--before", str(stored(node.port, [trade("old", b"1")]).index), "--yes")
-    node.binaries = BIN
     with node:
         assert limits() == [chosen or "365", "365"]
         assert (b"no longer expire" in node.cli("cluster", "upgrade", "finish").stdout) == (chosen is None)
@@ -93,37 +70,42 @@ def test_the_finish_lifts_only_a_year_that_nobody_chose(chosen: str | None, late
 
 
 @needs_releases
-def test_stripes_are_written_only_after_the_finish() -> None:
-    """until then, all packs have version 1, and a node can go back; afterwards 0.8 refuses the log harmlessly"""
-    bucket, backup, old = pathlib.Path(WORK, "stripes-bucket"), os.path.join(WORK, "stripes-backup"), earlier("0.8")
+def test_the_previous_release_reads_new_packs() -> None:
+    """until the upgrade is finished, a node can go back with all events that it has packed and archived"""
+    bucket = pathlib.Path(WORK, "packs-bucket")
     bucket.mkdir()
-    node = Node("stripes", archive__url=str(bucket), archive__delay_s_max=1, log__pack_after_s=0)
+    node = Node("packs", archive__url=str(bucket), archive__delay_s_max=1, log__pack_after_s=0)
+    for source, binaries in ("old", earlier("0.9")), ("new", BIN):
+        node.binaries = binaries
+        with node:
+            index = send(node, source, 1000)
+            archived(node, index)
+            wait_until(lambda: all(int(p.stem[-16:], 16) > index for p in pathlib.Path(node.data).glob("log/0*.seg")),
+                       "the events are packed")
+            before = events_of(node)
+    node.binaries = earlier("0.9")
+    with node:
+        assert events_of(node) == before and len(before[0]) == 2000
+        node.cli("archive", "verify")
 
-    def store(source: str) -> None:
+
+def test_the_log_of_an_older_release_gets_stripes_only_after_the_finish() -> None:
+    """a node packs without a leader, and has to be able to go back if its peers refuse it"""
+    node = Node("stripes", log__pack_after_s=0, log__segment_bytes="1MiB")
+    take_log(node, "0.8")
+
+    def pack(source: str) -> None:
         index = send(node, source, 1000)
-        archived(node, index)
+        send_large(node, source + "-filler", 20)
         wait_until(lambda: all(int(p.stem[-16:], 16) > index for p in pathlib.Path(node.data).glob("log/0*.seg")),
                    "the events are packed")
-        node.cli("backup", backup)
 
-    node.binaries = old
     with node:
-        store("old")
-        restart(node, BIN)
-        store("unfinished")
-        assert pack_versions(node.data) == pack_versions(bucket) == pack_versions(backup) == {1}
-        before = events_of(node)
-        restart(node, old)
-        assert events_of(node) == before
-        restart(node, BIN)
+        pack("unfinished")
+        assert pack_versions(node.data) == {1}
         node.cli("cluster", "upgrade", "finish")
-        store("finished")
-        assert 2 in pack_versions(node.data) & pack_versions(bucket) & pack_versions(backup)
-        after = events_of(node)
-    refused = subprocess.run([old + "/sluiced", "--config", node.config], capture_output=True, timeout=60, check=False)
-    assert refused.returncode != 0 and b"version 2, which this build cannot read" in refused.stderr, refused.stderr
-    with node:
-        assert events_of(node) == after and len(after[0]) == 3000
+        pack("finished")
+        assert 2 in pack_versions(node.data)
 
 
 def test_the_log_keeps_the_finished_upgrade():
@@ -153,11 +135,11 @@ def test_the_log_keeps_the_finished_upgrade():
 
 @needs_releases
 def test_cluster():
-    """three nodes of 0.8 are upgraded, one goes back, and after the end none can"""
+    """three nodes of 0.9 are upgraded, one goes back, and after the end none can"""
     cluster = Cluster("three", 3, tls=False)
     one, two, three = cluster
     for m in cluster:
-        m.binaries = earlier("0.8")
+        m.binaries = earlier("0.9")
     cluster.start()
     cluster.init(1)
     cluster.healthy()
@@ -174,7 +156,6 @@ def test_cluster():
         cluster.healthy()
         leader.insist("cluster", "transfer", str(leader.number))
         stored(two.port, [trade("feed", b"%d" % turn)])
-        two.cli("config", "set", "time.zone", "UTC", code=4)
         expect_equal(problems(two) & {"mixed_versions", "upgrade_unfinished"},
                      {"upgrade_unfinished"} | ({"mixed_versions"} if three.binaries != BIN else set()), "the status")
         if three.binaries != BIN:
@@ -191,13 +172,13 @@ def test_cluster():
     expect(not any("upgrade_unfinished" in problems(m) for m in cluster), "a reminder")
 
     late = cluster.member(4)
-    late.binaries = earlier("0.8")
+    late.binaries = earlier("0.9")
     late.start()
     said = one.cli("cluster", "add", late.place, code=4).stderr
     expect(b"upgrade it first" in said, said)
     late.stop()
     del cluster.members[4]
-    restart(three, earlier("0.8"))
+    restart(three, earlier("0.9"))
     wait_until(lambda: b"speaks" in one.cli("cluster", "status", code=None).stdout, "the others refuse the node")
     restart(three, BIN)
     cluster.healthy()
@@ -206,14 +187,14 @@ def test_cluster():
 
 
 @needs_releases
-def test_an_unfinished_upgrade_to_0_8_needs_a_stop() -> None:
+def test_an_unfinished_upgrade_to_0_9_needs_a_stop() -> None:
     """a node beside such members is refused with the advice, and goes back unchanged; the advice works"""
-    with tarfile.open(os.path.join(ROOT, "tests/released/release-0.7/three.tar.xz")) as archive:
+    with tarfile.open(os.path.join(ROOT, "tests/released/release-0.8/three.tar.xz")) as archive:
         archive.extractall(WORK)
     cluster = KeptCluster("three", 3)
     one, _, three = cluster
     for m in cluster:
-        m.binaries = earlier("0.8")
+        m.binaries = earlier("0.9")
     cluster.start()
     cluster.healthy()
     cluster.lead(one)
@@ -225,7 +206,7 @@ def test_an_unfinished_upgrade_to_0_8_needs_a_stop() -> None:
     three.heard("stop all nodes and start them with the new release")
     one.heard("stop all nodes and start them with the new release")
     stored(one.port, [trade("meanwhile", b"1")], host=one.host)
-    restart(three, earlier("0.8"))
+    restart(three, earlier("0.9"))
     cluster.healthy()
     expect_equal(finished.read_bytes(), before, "the node's note of finished upgrades")
     expect_equal(three.cli("query", "--source", "meanwhile", "--count", "--barrier").stdout, b"1\n", "events")
@@ -239,14 +220,14 @@ def test_an_unfinished_upgrade_to_0_8_needs_a_stop() -> None:
 
 
 class OldPeer(socketserver.BaseRequestHandler):
-    """Answers a HELLO as release 0.7 does. cluster/wire/peer_frame.h and handshake.h draw the frames."""
+    """Answers a HELLO as release 0.8 does. cluster/wire/peer_frame.h and handshake.h draw the frames."""
 
     def handle(self) -> None:
         hello = self.request.recv(32, socket.MSG_WAITALL)
         if len(hello) < 32:
             return
         self.request.recv(struct.unpack_from("<I", hello, 12)[0], socket.MSG_WAITALL)
-        sentence = b"this node speaks 14 to 14"
+        sentence = b"this node speaks 15 to 15"
         head = struct.pack("<IHH240s", 0x4b485053, 2, len(sentence), sentence)
         header = struct.pack("<HHIIIQ", 3, 0, len(head), len(head), crc32c(head), 1)
         self.request.sendall(b"SLCP" + struct.pack("<I", crc32c(header)) + header + head)
@@ -256,9 +237,9 @@ class OldServer(socketserver.TCPServer):
     allow_reuse_address = True
 
 
-def test_a_node_among_peers_before_0_8_advises_a_stop() -> None:
+def test_a_node_among_peers_before_0_9_advises_a_stop() -> None:
     """its own commands say so, although the peers' refusal does not"""
-    with tarfile.open(os.path.join(ROOT, "tests/released/release-0.7/three.tar.xz")) as archive:
+    with tarfile.open(os.path.join(ROOT, "tests/released/release-0.8/three.tar.xz")) as archive:
         archive.extractall(os.path.join(WORK, "among"))
     three = KeptCluster("among/three", 3)[3]
     with contextlib.ExitStack() as stack:
@@ -268,7 +249,7 @@ def test_a_node_among_peers_before_0_8_advises_a_stop() -> None:
             stack.callback(server.shutdown)
         three.launch()
         stack.callback(three.stop)
-        wait_until(lambda: b"14 to 14; stop all nodes" in three.cli("cluster", "status", code=None).stdout, "advice")
+        wait_until(lambda: b"15 to 15; stop all nodes" in three.cli("cluster", "status", code=None).stdout, "advice")
         assert b"upgrade finish" not in three.cli("cluster", "status", code=1).stdout
         assert b"stop all nodes" in three.cli("cluster", "upgrade", code=4).stderr
         assert b"no node can go back" not in three.cli("cluster", "upgrade", "--back", code=1).stderr

@@ -20,11 +20,11 @@ from sluice_node import (ROOT, WORK, Node, admin, batch_bytes, client_frame, ev,
                          wait_until, wire)
 
 
-def take_log(node: Node, release: str) -> None:
+def take_log(node: Node, release: str, sample: str = "one") -> None:
     """Gives a new node the data directory of a release's sample."""
-    with tarfile.open(os.path.join(ROOT, "tests/released/release-%s/one.tar.xz" % release)) as archive:
+    with tarfile.open(os.path.join(ROOT, "tests/released/release-%s/%s.tar.xz" % (release, sample))) as archive:
         archive.extractall(node.data + "-sample")
-    shutil.copytree(node.data + "-sample/one/data", node.data, dirs_exist_ok=True)
+    shutil.copytree(os.path.join(node.data + "-sample", sample, "data"), node.data, dirs_exist_ok=True)
 
 
 def events_of(node, count=None):

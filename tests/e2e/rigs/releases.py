@@ -20,8 +20,6 @@ def why_not_built():
     if subprocess.run(["git", "-C", ROOT, "cat-file", "-e", COMMITS[PREVIOUS]], capture_output=True,
                       check=False).returncode:
         return "earlier releases are built from the repository's history, which is not here"
-    if not os.path.exists("/usr/share/llhttp/llhttp.c"):
-        return "earlier releases need the C source of llhttp, as Debian 12 has it in node-llhttp"
     return ""
 
 
@@ -47,11 +45,9 @@ def build(commit, program="sluiced"):
         if not os.path.exists(os.path.join(binaries, program)):
             archive = subprocess.run(["git", "-C", ROOT, "archive", commit], stdout=subprocess.PIPE, check=True)
             subprocess.run(["tar", "-x", "-C", place], input=archive.stdout, check=True)
-            # Without optimisation it says the same, and compiles in less than half of the time. Its code relies
-            # on `{ 0 }` to clear a whole union.
+            # Without optimisation it says the same, and compiles in less than half of the time.
             subprocess.run(["make", "-s", "-j%d" % os.cpu_count(), "-C", place, "BUILD=release", "PLANT=",
-                            "CFLAGS_release=-O0 -fzero-init-padding-bits=all", "WARN=", "STRICT=", "BPF_CC=clang-22",
-                            "build/release/" + program],
+                            "CFLAGS_release=-O0", "WERROR=", "build/release/" + program],
                            check=True, stdout=subprocess.DEVNULL)
     return binaries
 

@@ -2,18 +2,16 @@
 import json
 import os
 import socket
-import tarfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 from archive_rig import EAGER, archived
-from kept_node import kept_node
 from recovery_rig import add_voter
 from rule_rig import lines
 from schema_rig import FIRM, Proto, event, execution
 from sluice_cluster import Cluster
-from sluice_node import ROOT, WORK, Node, batch_bytes, free_port, stored, trade, wait_until
+from sluice_node import WORK, Node, batch_bytes, free_port, stored, trade, wait_until
 
 FIRST, SECOND = Proto(), Proto(FIRM.replace("qty", "quantity"))
 WHERE = "--type", "execution", "--where", json.dumps({"execution.qty": [101]})
@@ -153,13 +151,3 @@ def test_a_member_without_a_leader_and_a_forced_failover() -> None:
     assert stored(node.port, [event(64, b"\x68\x02", "unknown again")]).accepted == 1
     wait_until(lambda: node.cli("get", "kept", "--source", "oms", code=None).returncode == 0, "the datagram is stored")
     cluster.stop()
-
-
-def test_nothing_is_written_before_the_upgrade_is_finished() -> None:
-    with tarfile.open(Path(ROOT, "tests/released/release-0.8/one.tar.xz")) as archive:
-        archive.extractall(WORK)
-    with kept_node(os.path.join(WORK, "one"), 1) as node:
-        said = node.cli("schema", "set", "execution", FIRST.descriptors, "Execution", code=4).stderr
-        assert b"upgrade" in said and b"type.execution" not in node.cli("config", "get").stdout
-        node.cli("cluster", "upgrade", "finish")
-        node.insist("schema", "set", "execution", FIRST.descriptors, "Execution")

@@ -12,8 +12,6 @@ import pytest
 import requests
 import yaml
 
-from releases import earlier, needs_releases
-from sluice_cluster import Cluster
 from sluice_node import BIN, ROOT, WAIT_S, WORK, Node, client_frame, frames, free_port, trade, wait_until, wire
 from token_issuer import AUDIENCE, ISSUER, Key, key_set
 
@@ -135,28 +133,6 @@ def test_comments_and_short_lines_of_a_tokens_file_are_no_tokens() -> None:
         written("comments.txt", TOKEN)
         reload(node, "tokens_taken")
         assert not any("shorter" in note for note in node.json("status")["notes"])
-
-
-@needs_releases
-def test_doctor_names_a_short_token_before_an_upgrade_and_a_long_one_works_throughout() -> None:
-    cluster = Cluster("upgrade", tls=False,
-                      ingest__tcp__tokens_file=written("upgrade.txt", f"# the desk\n# and others\n{TOKEN}\nshort\n"))
-    old = earlier("0.8")
-    for node in cluster:
-        node.binaries = old
-    cluster.start()
-    cluster.init()
-    assert "line 4" in findings(cluster[1])[0]["what"] and is_welcome(cluster[1], "short")
-    for node, binaries in (cluster[1], BIN), (cluster[1], old), *((node, BIN) for node in cluster):
-        node.stop()
-        node.binaries = binaries
-        node.start()
-        cluster.healthy()
-        assert all(is_welcome(other, TOKEN) for other in cluster)
-    wait_until(lambda: not any("identities_differ" in str(node.json("status")["problems"]) for node in cluster),
-               "the nodes agree")
-    assert not any(is_welcome(node, token) for node in cluster for token in ("short", "# the desk"))
-    cluster.stop()
 
 
 @pytest.fixture(scope="module")

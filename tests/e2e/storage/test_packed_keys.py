@@ -137,18 +137,13 @@ def test_cluster() -> None:
 
 @needs_releases
 def test_upgrade() -> None:
-    """the runs stay for a return to 0.8, and leave its packs after the finish"""
-    node, old = Node("upgraded", **SOON), earlier("0.8")
+    """this build and the previous release find the keys in each other's packs"""
+    node, old = Node("upgraded", **SOON), earlier("0.9")
     node.binaries = old
     with node:
         answers = fill(node)
+        gives_up_runs(node)
     for binaries, source in (BIN, "first"), (old, "second"):
         node.binaries = binaries
         with node:
             knows_all(node, answers, source)
-            assert node.status().dedupe_keys > BATCHES * BATCH
-    node.binaries = BIN
-    with node:
-        node.cli("cluster", "upgrade", "finish")
-        gives_up_runs(node)
-        knows_all(node, answers, "third")

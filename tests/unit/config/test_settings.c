@@ -539,16 +539,9 @@ static void values_are_listed_in_one_form(void **state)
     settings_rebuild(&s);
 }
 
-static void only_the_keys_of_this_release_are_new(void **state)
-{
-    assert_true(settings_is_new("time.zone") && settings_is_new("bars.conditions"));
-    assert_false(settings_is_new("shadow.admit.bar") || settings_is_new("audit.tree"));
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(only_the_keys_of_this_release_are_new),
         cmocka_unit_test_setup(defaults_are_as_documented, set_up),
         cmocka_unit_test_setup(durability_has_a_floor_for_each_type, set_up),
         cmocka_unit_test_setup(events_are_kept_by_type_as_long_as_the_settings_say, set_up),

@@ -23,7 +23,7 @@ from ._producer import Producer
 from ._subscription import Batches, Subscription, TableBatches
 from ._withdrawal import Span, Withdrawal
 
-__version__ = "0.9.0"
+__version__ = "0.10.0"
 __all__ = ["AccessError", "Answer", "Assignment", "BarWarning", "Batch", "Batches", "Client", "CutWarning", "DataError",
            "DateWarning", "Error", "Event", "GapWarning", "GrantedShare", "HiddenRowsWarning", "InUseError",
            "IncompleteError", "Level", "LoadRange", "MisfitWarning", "PrecisionWarning", "Producer", "Refusal",

@@ -233,15 +233,6 @@ static int join_sources(struct upload *u, struct pack_writer *w, uint64_t last,
     return e < 0 ? -EIO : 0;
 }
 
-/* K4 */
-static bool uses_stripes(const struct archiver *a)
-{
-#ifdef PLANT_STRIPES_UPLOADED_EARLY
-    return true;
-#endif
-    return cluster_writes(a->cluster, PEER_VERSION_DEFAULTS);
-}
-
 /* A replacement may lack the state: a restore to a later point does not need it. */
 static int pack_make(struct upload *u, const struct archive_action *action,
                      char error[PACK_ERROR_BYTES])
@@ -254,7 +245,7 @@ static int pack_make(struct upload *u, const struct archive_action *action,
     int e = state == -ENODATA || action->heals ? 0 : state;
 
     e = e ?: pack_writer_open(&w, &sink, cluster_hash_key(a->cluster), a->access->ring, error);
-    if (e == 0 && uses_stripes(a))
+    if (e == 0)
         pack_writer_use_stripes(w, PACK_STRIPE_EVENTS_MIN);
     if (e == 0 && u->accepts_offers)
         pack_writer_accept_offers(w);

@@ -397,15 +397,6 @@ int rule_definition_check_again(const struct rule_definition *d, const struct sc
     return e;
 }
 
-const char *rule_newest_key(const struct rule_definition *d)
-{
-    for (unsigned i = 0; i < RULE_TARGETS_MAX; i++) {
-        if (d->target[i].is_there && d->target[i].spec.options->body.has_secret)
-            return "secret_body";
-    }
-    return yaml_child(d->node, "history") != NULL ? "history" : NULL;
-}
-
 bool rule_wants_risk(const struct rule_definition *d)
 {
     return d->pattern != NULL && pattern_asks_for(d->pattern, "risk");

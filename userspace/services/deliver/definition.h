@@ -65,9 +65,6 @@ char *rule_definition_json(const struct rule_definition *d, bool for_log);
 int rule_definition_check_again(const struct rule_definition *d, const struct schemas *all,
                                 struct text_fault *f);
 
-/* Names a key of it that nodes before PEER_VERSION_DEFAULTS cannot read, or returns NULL. */
-const char *rule_newest_key(const struct rule_definition *d);
-
 /* The target that stands for this function or resource of its flow, or NULL. */
 const struct rule_target *rule_task(const struct rule_definition *d, const char *name);
 

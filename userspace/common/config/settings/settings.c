@@ -296,8 +296,8 @@ static const struct settings_family families[] = {
     FAMILY("gaps.producers", producers),
     NUMBER("gaps.wait_ms", gaps_wait_ms, 10, 3600000, 1000),
     FAMILY("audit.reads", reads),
-    FAMILY("time.zone", zone, .is_new = true),
-    FAMILY("bars.conditions", conditions, .is_new = true),
+    FAMILY("time.zone", zone),
+    FAMILY("bars.conditions", conditions),
     ENVELOPE(source),
     ENVELOPE(detail_type),
     ENVELOPE(account),
@@ -355,14 +355,6 @@ static const char *within_shadow(const char *key)
     const size_t bytes = strlen(SETTINGS_SHADOW_PREFIX);
 
     return strncmp(key, SETTINGS_SHADOW_PREFIX, bytes) == 0 ? key + bytes : key;
-}
-
-bool settings_is_new(const char *key)
-{
-    const struct settings_family *f = family_of(within_shadow(key));
-
-    assert(f != NULL);
-    return f->is_new;
 }
 
 static int change(struct settings *s, const char *key, const char *value, char *error)

@@ -38,7 +38,6 @@ struct settings_family {
                  const struct settings_listing *l); /* NULL: never listed */
     bool policy;                                    /* the shadow has it, too */
     bool wide;                                      /* uint64_t, not uint32_t */
-    bool is_new;                                    /* as settings_is_new() */
     size_t offset; /* numbers: where in struct settings; limits: in struct settings_policy */
     uint64_t min, max, value_default;
 };

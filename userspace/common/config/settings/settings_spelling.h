@@ -16,7 +16,4 @@
  * so that the refusal quotes what was written. */
 void settings_respell(const struct settings *s, const char *key, char value[SETTINGS_VALUE_BYTES]);
 
-/* Has this release brought the key? It is one that settings_check() takes. */
-bool settings_is_new(const char *key);
-
 #endif

@@ -65,7 +65,7 @@ static int decide(struct plan *p)
         finished |= m->status.writes_version >= p->newest.peer_version;
         may_roll |= m->status.writes_version >= PEER_VERSION_MIN;
         mixed |= m->has_status && is_older(&m->status, &p->newest);
-        /* Members before release 0.8 refuse this node, so it cannot learn their release. */
+        /* Members before release 0.9 refuse this node, so it cannot learn their release. */
         is_cut_off |= !m->has_status && cluster_leader(&p->s) == NULL;
         if (!is_done(p, m) && (p->next == NULL || rank_of(p, m) < rank_of(p, p->next)))
             p->next = m;
@@ -78,7 +78,7 @@ static int decide(struct plan *p)
         return cli_error(CLI_REFUSED, "no node can go back after a stopped upgrade");
     if (is_known && !may_roll && !p->back && (mixed || is_cut_off))
         return cli_error(CLI_REFUSED,
-                         "a rolling upgrade needs release 0.8, with its upgrade finished: stop all "
+                         "a rolling upgrade needs release 0.9, with its upgrade finished: stop all "
                          "nodes, and start them with %s",
                          release);
     if (p->back && finished && !mixed)

@@ -16,19 +16,6 @@
 #define CHANGE(name) sluice_v1_RuleChange_Kind_##name
 #define TRIES        5u /* while other operators change rules, too */
 
-/* Any member may come to lead, and has to read the rule then. */
-static int check_members(struct asked *a, const char *name, const char *key)
-{
-    const int node = key != NULL ? cluster_lacking(a->p->cluster, PEER_VERSION_DEFAULTS) : 0;
-
-    if (node < 0)
-        return asked_refuse(a, node, "this node is being stopped");
-    return node == 0 ? 0
-                     : asked_refuse(a, -EOPNOTSUPP,
-                                    "%s: %s: the key %s needs all nodes, with this release", name,
-                                    cluster_lack((uint32_t)node).text, key);
-}
-
 static int check_functions(struct asked *a, const struct rule_definition *d)
 {
     char why[TARGET_ERROR_BYTES];
@@ -65,7 +52,7 @@ static int check_targets(struct asked *a, const struct rule_definition *d)
                                 "does `sluice schema set`",
                                 d->name, d->target[i].name, s->log_type, s->log_type);
     }
-    return check_members(a, d->name, rule_newest_key(d));
+    return 0;
 }
 
 /* rule: the one that d replaces, or NULL. */

@@ -242,14 +242,8 @@ static int put_schema(struct asked *a, struct revision *c, const struct schema *
 
 int schema_change(struct asked *a)
 {
-    const int lacking = cluster_lacking(a->p->cluster, PEER_VERSION_DEFAULTS);
     int e = 1;
 
-    if (lacking < 0)
-        return asked_refuse(a, lacking, "this node is being stopped");
-    if (lacking > 0)
-        return asked_refuse(a, -EOPNOTSUPP, "%s: earlier releases do not know schemas",
-                            cluster_lack((uint32_t)lacking).text);
     for (unsigned i = 0; e == 1 && i < TRIES; i++) {
         struct revision *c = calloc(1, sizeof *c);
 

@@ -41,6 +41,11 @@
  * after all servers have refused it. That leaves time to replace the files. on_state gets each
  * refusal.
  *
+ * If SIGTERM, SIGINT or SIGHUP would kill the process while events wait, the library first sends
+ * them, for up to 5 seconds, and prints to stderr how many got no receipt. The program runs on
+ * meanwhile, until it calls sluice_send(), sluice_close() or exit(). A signal that the program
+ * handles, ignores or blocks is left alone. exit() without sluice_close() only prints the number.
+ *
  * Functions return 0 or a negative errno. They may be called from any number of threads at once,
  * sluice_send() and sluice_stats() also from the callbacks, where sluice_send() never waits.
  * C and C++. Link with -lsluice -lprotobuf-nanopb -lssl -lcrypto -lpthread.
@@ -55,23 +60,24 @@
 extern "C" {
 #endif
 
-#define SLUICE_VERSION "0.8.0"
+#define SLUICE_VERSION "0.9.0"
 
 /* Later releases may append members to the structs. The symbol of a function that takes one of your
- * structs names the layout, so a compiled object also works with a later library. Fill in a struct
- * and pass it to the library in code that was compiled with the same header. */
-#define SLUICE_SYMBOL(name) __asm__(#name "_0_6")
+ * structs names the layout, so an object that was compiled with another layout does not link. Fill
+ * in a struct and pass it to the library in code that was compiled with the same header. */
+#define SLUICE_SYMBOL(name) __asm__(#name "_0_9")
 
 struct sluice_client;
 
 /* The places where events are durable. Numbers are sluice.v1.Durability. */
 enum sluice_durability {
-    SLUICE_TYPES_FLOOR = 0, /* as the settings say for the events' types */
+    SLUICE_TYPES_FLOOR = 0, /* as the settings say for the events' types. With two regions, that is
+                             * SLUICE_REGION by default, or SLUICE_DEGRADED in an outage */
     SLUICE_QUORUM = 1,      /* on a majority of the active region's nodes */
     SLUICE_REGION = 2,      /* on a majority of the other region's, too: survives the loss of
                              * either */
     SLUICE_DEGRADED = 3,    /* in receipts: as SLUICE_QUORUM, where more was wanted; the other
-                             * region did not confirm, and the settings say to go on */
+                             * region did not confirm in time */
 };
 
 /* The result for one event of a batch. Numbers are sluice.v1.Reason; 0 is accepted. */
@@ -82,6 +88,8 @@ struct sluice_outcome {
                         * it is in the log there, and the other region has not confirmed it yet */
     const uint8_t *id; /* the id that was assigned, or NULL; valid during the callback */
     size_t id_bytes;
+    const char *detail; /* BODY_INVALID: a sentence that names the field, or NULL if the receipt had
+                         * no room for it; valid during the callback */
 };
 
 struct sluice_receipt {
@@ -90,7 +98,8 @@ struct sluice_receipt {
     int status; /* 0: decided by the server, outcomes are valid. Else there are no outcomes, and
                  * what was sent before (attempts > 0) may or may not have been accepted:
                  * -ECANCELED: closed before an answer came; -EPROTO, -EACCES: the client was
-                 * refused for good; -EMSGSIZE: more than the server now connected takes */
+                 * refused for good; -EMSGSIZE: more than the server now connected takes;
+                 * -ENOENT: the type of sluice_send_custom() is gone, or has another number now */
     uint64_t epoch, term;
     int durability; /* enum sluice_durability: of what is accepted or a duplicate; 0: nothing is */
     size_t outcomes;
@@ -112,9 +121,9 @@ typedef void (*sluice_state_fn)(void *arg, int connected, const char *sentence);
  * operator has failed over. The limits in flight still bound the client's memory. */
 #define SLUICE_RETRY_FOREVER UINT32_MAX
 
-/* The default of requests_in_flight_max. The limit starts at 64 batches, and grows to this number
- * while receipts come quickly. Batches beyond 64 need ids, and are taken only within a quarter of
- * bytes_in_flight_max. Any other number from 1 to 65536 is a fixed limit. */
+/* The default of requests_in_flight_max. The limit starts at 64 batches, and grows to 32768 while
+ * receipts come quickly. Batches beyond 64 need ids. Any other number from 1 to 65536 is a fixed
+ * limit. */
 #define SLUICE_IN_FLIGHT_AUTO 8191u
 
 struct sluice_options {
@@ -132,7 +141,7 @@ struct sluice_options {
     uint32_t backoff_ms_max;         /* default 2000 */
     uint32_t retry_ms_max;           /* default 30000; 0: refusals are reported at once */
     int durability;                  /* enum sluice_durability, but for DEGRADED: what receipts wait
-                                      * for; default: the types' floors */
+                                      * for; default: SLUICE_TYPES_FLOOR */
     int allow_missing_ids;
     sluice_receipt_fn on_receipt;
     sluice_state_fn on_state;
@@ -143,9 +152,11 @@ struct sluice_options {
     int history;      /* not 0: events of any time since 1971 are taken, which skew.past_ms bounds
                   * otherwise. For operators: see Hello.history in wire.proto */
     int mark_batches; /* not 0: each batch names the producer, too (EventBatch.producer) */
-    const char *token_file; /* instead of token: its first line. It is read for each connection, so
+    const char *token_file; /* instead of token: its first token. It is read for each connection, so
                              * a token that expires can be replaced there; may be NULL */
     int retry_credentials;  /* not 0: retries refused credentials without token_file, too */
+    int insecure; /* not 0: the token may travel without TLS to an address other than loopback.
+                   * Otherwise such a server counts as refusing the client: -EACCES */
 };
 
 /* Fills in the defaults. */
@@ -164,6 +175,23 @@ int sluice_open(struct sluice_client **ret, const struct sluice_options *options
  * client is being closed; -EACCES, -EPROTO: see above. The callback may run before this returns. */
 int sluice_send(struct sluice_client *c, const void *const *event, const size_t *event_bytes,
                 size_t n, void *user, int timeout_ms, uint64_t *ret_request);
+
+/* An event of one of your own types (docs/send/own-messages.md). */
+struct sluice_custom {
+    const char *source, *id;
+    const char *symbol; /* may be NULL */
+    uint64_t timestamp_ns;
+    const void *body; /* your serialized message */
+    size_t body_bytes;
+};
+
+/* As sluice_send(), for n events of the type with this name. timeout_ms includes the wait until a
+ * server has named the type. For a name that is new to it, the client connects again, at most once
+ * a second. -ENOENT: the cluster has no type of your own with this name. If a node may be
+ * behind, the call asks the next one, until its timeout. */
+int sluice_send_custom(struct sluice_client *c, const char *type, const struct sluice_custom *event,
+                       size_t n, void *user, int timeout_ms, uint64_t *ret_request)
+    SLUICE_SYMBOL(sluice_send_custom);
 
 /* Waits until all requests have been answered and their callbacks have returned. Returns 0,
  * -ETIMEDOUT, -ECANCELED (the client is being closed), or -EDEADLK when called from a callback. */
@@ -203,11 +231,35 @@ struct sluice_event {
 typedef void (*sluice_events_fn)(void *arg, const struct sluice_event *event, size_t n,
                                  const char *position);
 
+/* The events from one position up to and including another one, which compare by index and then by
+ * slot. The position 1-42-7 has the index 42 and the slot 7. */
+struct sluice_span {
+    uint64_t first_index, last_index;
+    uint32_t first_slot, last_slot;
+};
+
+/* An operator has withdrawn events that the reader has read, or may have read. */
+struct sluice_withdrawal {
+    uint32_t number; /* as in `sluice withdraw list` */
+    const char *message;
+    size_t n;                       /* at least 1 */
+    const struct sluice_span *span; /* all events of these spans are withdrawn */
+    const char *position;           /* reading continues there; with ack_by_hand, acknowledge it */
+    const struct sluice_assignment *assignment; /* NULL outside a group */
+};
+
+/* Undoes the results of withdrawn events. One withdrawal may take several calls, and a call may be
+ * repeated. Returns 0. Any other result ends the client with -ECANCELED, and the next reader of the
+ * position gets the withdrawal again. */
+typedef int (*sluice_withdrawal_fn)(void *arg, const struct sluice_withdrawal *withdrawal);
+
 /* Reports an end or an error. 0: the end that was asked for is reached. -ESTALE: a forced failover
  * has removed the events behind `position`, though they were given before; the events that took
  * their places follow. -ENOENT: retention has removed wanted events, or they have expired. With a
  * name, those that are left after `position` follow. Without one, the client ends, and another can
- * begin there. The others end the client, too: -EINVAL: the subscription is refused, and on_state
+ * begin there. -EIDRM: events that were given before are withdrawn, and no on_withdrawal has undone
+ * them; on_state got the message, and the events after `position` follow.
+ * The others end the client, too: -EINVAL: the subscription is refused, and on_state
  * got the reason; -EBUSY: another program reads the subscription of this name, and on_state got its
  * address; -EACCES, -EPROTO: the client is refused. */
 typedef void (*sluice_reading_fn)(void *arg, int status, const char *position);
@@ -230,6 +282,8 @@ struct sluice_subscription {
     int ack_by_hand;      /* not 0: only sluice_ack() acknowledges, not the return of on_events */
     int wait_for_name;    /* not 0: while another program reads it this one waits, and takes over */
     uint64_t after_epoch; /* what sluice_epoch() gave with that position */
+    sluice_withdrawal_fn on_withdrawal;
+    int ignore_withdrawals; /* not 0: without on_withdrawal, there is no -EIDRM either */
 };
 
 /* As sluice_open(), for a client that reads. Of the options about receipts and requests, it uses
@@ -301,21 +355,24 @@ struct sluice_member {
     /* Returns 0. Any other result ends the member without on_revoke, and commits nothing. */
     int (*on_batch)(void *arg, const struct sluice_batch *batch);
     /* -ENOENT: retention has removed events, `shares` has bit i set if share i may lack some, and
-     * the member continues. Any other status is the member's end, so call sluice_close() on another
-     * thread. -EINVAL: the nodes have no groups, or refuse this member; -EACCES, -EPROTO: the
-     * client is refused; -ECANCELED: a callback has ended the member. */
+     * the member continues. -EIDRM: events that the group has read are withdrawn, no on_withdrawal
+     * has undone them, and the member continues. Any other status is the member's end, so call
+     * sluice_close() on another thread. -EINVAL: the nodes refuse this member;
+     * -EACCES, -EPROTO: the client is refused; -ECANCELED: a callback has ended the member. */
     void (*on_error)(void *arg, int status, const char *message, uint64_t shares);
     /* Precedes the batches of an assignment, and returns as on_batch. Without it, a rollback is
      * only a warning to on_state. */
     int (*on_assign)(void *arg, const struct sluice_assignment *assignment);
     /* The last chance to commit in an assignment that has shares. sluice_close() calls it, too. */
     void (*on_revoke)(void *arg, const struct sluice_assignment *assignment);
-    const char *member_name; /* for operators, at most 80 bytes; default HOST/PID */
+    const char *member_name;            /* for operators, at most 80 bytes; default HOST/PID */
+    sluice_withdrawal_fn on_withdrawal; /* between two batches of an assignment */
+    int ignore_withdrawals; /* not 0: without on_withdrawal, there is no -EIDRM either */
 };
 
 /* As sluice_subscribe(), for a member. sluice_close() leaves the group. */
 int sluice_join(struct sluice_client **ret, const struct sluice_options *options,
-                const struct sluice_member *member) __asm__("sluice_join_0_8");
+                const struct sluice_member *member) SLUICE_SYMBOL(sluice_join);
 
 /* Reports that the member has dealt with all events of an assignment up to the position of a batch
  * or an event. Any thread; does not wait. -ESTALE: the assignment has ended, so its uncommitted
@@ -334,7 +391,7 @@ void sluice_stop_retrying(struct sluice_client *c);
 
 /* The number of an event type, by its name (`sluice config set type.NAME NUMBER`, or trade, quote
  * and orderbook), in either case of letters. The server sends the names after connecting: -ENOTCONN
- * before the first time, -ENOENT when it has no such type. Servers of release 0.1 send no names.
+ * before the first time, -ENOENT when it has no such type.
  * "bar" is a type of your own if one has that name, and else the built-in one; "_bar" always is. */
 int sluice_type(struct sluice_client *c, const char *name);
 
@@ -348,10 +405,12 @@ const char *sluice_reason_name(uint32_t reason);
  * reason. */
 int sluice_reason_is_transient(uint32_t reason);
 
-/* Ends the thread. Requests without a receipt get their callback with -ECANCELED, and callers that
- * wait return it. If a callback is running, this waits for it. A connected subscription with a name
- * sends its last acknowledgement, and waits up to a second for the node to get it. If the
- * acknowledgement may be lost, on_state gets a warning. Safe on NULL. */
+/* Ends the thread. A client that sends first waits up to 5 seconds for its receipts, unless
+ * sluice_flush() has timed out since the last batch. Requests without a receipt then get their
+ * callback with -ECANCELED, and the number of their events is printed to stderr. Callers that
+ * wait return -ECANCELED. If a callback is running, this waits for it. A connected subscription
+ * with a name sends its last acknowledgement, and waits up to a second for the node to get it. If
+ * the acknowledgement may be lost, on_state gets a warning. Safe on NULL. */
 void sluice_close(struct sluice_client *c);
 
 #ifdef __cplusplus
