@@ -74,6 +74,7 @@ static void take_offer(struct decision *d, uint16_t node, const sluice_v1_TableO
 
     x->place = offer->place;
     x->has_seen = offer->has_seen;
+    x->has_crashed = offer->has_crashed;
     x->rebuild_requests = offer->rebuild_requests;
     x->offered_ns = d->now_ns;
     x->risk_origin = offer->risk_origin ?: UINT64_MAX;
@@ -135,6 +136,16 @@ static uint16_t choose_follower(struct decision *d, uint64_t origin, bool passed
     return best;
 }
 
+static bool all_voters_answer(const struct decision *d)
+{
+    for (const struct member *m = d->member; m < d->member + d->members; m++) {
+        if (m->role == MEMBER_VOTER && m->node != d->c->config.node &&
+            !guard_healthy(d->c, m->node))
+            return false;
+    }
+    return true;
+}
+
 /* Returns the node that should write, or 0. */
 static uint16_t choose(struct decision *d)
 {
@@ -143,7 +154,7 @@ static uint16_t choose(struct decision *d)
     const bool rebuilds = l->holder == self->node && l->report.rebuilds && l->stuck_ns == 0;
     const uint64_t origin = best_origin(d);
 
-    if (self->place == 0)
+    if (self->place == 0 || (self->has_crashed && !all_voters_answer(d))) /* T5 */
         return 0;
     if (self->risk_origin > origin)
         return choose_follower(d, origin, false) ?: choose_follower(d, origin, true);

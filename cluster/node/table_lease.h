@@ -15,7 +15,7 @@
 /* The leader keeps this record of each member during a term. Times are monotonic. */
 struct table_candidate {
     uint16_t node; /* 0: the place is free */
-    bool has_seen;
+    bool has_seen, has_crashed;
     uint64_t place, rebuild_requests;      /* as in its last offer */
     uint64_t offered_ns;                   /* 0: it has made none */
     uint64_t writes_until_ns;              /* T1: it may be writing until then */

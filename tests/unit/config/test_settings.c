@@ -417,6 +417,23 @@ static void fill_types(const char *before, const char *class, const char *admit)
     }
 }
 
+static void crashes_of_the_table_add_up_until_they_are_cleared(void **state)
+{
+    static const char *const wrong[] = { "0", "3@", "@7", "3@7x", "3@7,,2@8", "3@7,2" };
+
+    assert_null(settings_listed(&s, "table.crashes"));
+    takes("table.crashes", "3@7");
+    takes("table.crashes", "3@7");
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
+        refuses("table.crashes", wrong[i], "sluice table resume");
+    lists("table.crashes", "3@7");
+    takes("table.crashes", "3@8");
+    takes("table.crashes", "1@9");
+    lists("table.crashes", "3@7,3@8");
+    takes("table.crashes", "");
+    assert_null(settings_listed(&s, "table.crashes"));
+}
+
 static void as_many_lines_as_there_can_be_build_the_same_settings_again(void **state)
 {
     static const char *const limits[] = { "limit.source_per_s", "limit.source_burst",
@@ -434,6 +451,7 @@ static void as_many_lines_as_there_can_be_build_the_same_settings_again(void **s
     fill_retention();
     takes("skew.past_ms", "31622400000");
     takes("event.bytes_max", "999");
+    takes("table.crashes", "65535@18446744073709551615,65534@18446744073709551615");
     for (size_t i = 0; i < 4; i++) {
         takes(limits[i], "77");
         snprintf(key, sizeof key, "shadow.%s", limits[i]);
@@ -554,6 +572,7 @@ int main(void)
         cmocka_unit_test_setup(numbers_have_ranges, set_up),
         cmocka_unit_test_setup(limits_of_a_source_have_ranges, set_up),
         cmocka_unit_test_setup(unknown_keys_are_refused, set_up),
+        cmocka_unit_test_setup(crashes_of_the_table_add_up_until_they_are_cleared, set_up),
         cmocka_unit_test_setup(as_many_lines_as_there_can_be_build_the_same_settings_again, set_up),
         cmocka_unit_test_setup(the_list_of_defaults_is_short_and_says_so, set_up),
         cmocka_unit_test_setup(values_are_listed_in_one_form, set_up),

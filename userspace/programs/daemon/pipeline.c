@@ -95,6 +95,7 @@
 #include "store/state/marks.h"
 #include "ingest/spill/spill.h"
 #include "ingest/worker_askers.h"
+#include "table/crash_mark.h"
 #include "trades/body_answer.h"
 
 #define COMPARISONS_MAX 1024u /* of a worker, on their way */
@@ -235,11 +236,12 @@ static int start_jobs(struct pipeline *p, const struct cluster_app *app,
     if (e == 0)
         e = indexer_start(&p->indexer, p->log_dir, p->cluster) ?: pipeline_latest_start(p);
     if (e == 0 && f->table.url[0] != '\0')
-        e = table_start(&p->table,
-                        &(struct table_config){ f, p->cluster, p->store, p->log_dir,
-                                                pipeline_type_names, p, &p->consumers,
-                                                p->access->bucket, p->parts },
-                        error);
+        e = crash_mark_watch(f->data.dir)
+                ?: table_start(&p->table,
+                               &(struct table_config){ f, p->cluster, p->store, p->log_dir,
+                                                       pipeline_type_names, p, &p->consumers,
+                                                       p->access->bucket, p->parts },
+                               error);
     return e;
 }
 

@@ -179,6 +179,8 @@ static const struct job_kind chores[KEEPER_JOBS] = {
     [KEEPER_RUNS] = { "runs", "copies_not_checked", CHORE, .step = pipeline_runs_step },
     [KEEPER_ZONE] = { "zone", "zone_not_set", .events = JOB_ON_LOG, .pace_ns = NS_PER_S, CHORE,
                       .step = pipeline_zone_step },
+    [KEEPER_CRASHES] = { "crashes", "crash_not_recorded", "the table's crash cannot be recorded",
+                         .events = JOB_ON_SETTINGS, CHORE, .step = pipeline_crashes_step },
 };
 
 int keeper_start(struct pipeline *p)
@@ -191,6 +193,7 @@ int keeper_start(struct pipeline *p)
             (i != KEEPER_HOME || pipeline_home_is_shared(p->config)) &&
             (i != KEEPER_RUNS || p->archiver != NULL || p->table != NULL) &&
             (i != KEEPER_ZONE || pipeline_zone_is_copied(p->config)) &&
+            (i != KEEPER_CRASHES || p->table != NULL) &&
             (i != KEEPER_FOUNDERS || p->config->peer.founders.n > 0))
             e = job_start(&p->keeper[i], &chores[i], p);
     }

@@ -37,6 +37,7 @@ static const struct kind {
                                     "sluice archive status" },
     [PROBLEM_DATAGRAM_QUEUE_FULL] = { CRITICAL, "datagram_queue_full", "cluster", "sluice ledger" },
     [PROBLEM_LEADER_SILENT] = { CRITICAL, "leader_silent", "cluster", "sluice cluster status" },
+    [PROBLEM_TABLE_STOPPED] = { CRITICAL, "table_stopped", "archive", "sluice table status" },
     [PROBLEM_NODE_DOWN] = { WARNING, "node_down", "cluster", "sluice cluster status" },
     [PROBLEM_QUORUM_AT_RISK] = { WARNING, "quorum_at_risk", "cluster", "sluice cluster status" },
     [PROBLEM_FENCED] = { WARNING, "node_fenced", "cluster", "sluice cluster status" },
@@ -151,6 +152,7 @@ enum problem_bar problem_bars(enum problem_kind kind)
     switch (kind) {
     case PROBLEM_REFUSING:          /* a pause is a good time for a restart */
     case PROBLEM_ARCHIVE_CONTESTED: /* a new archive.url needs one */
+    case PROBLEM_TABLE_STOPPED:     /* and so does a release that fixes the writer */
         return PROBLEM_BARS_NONE;
     case PROBLEM_CANNOT_START:
     case PROBLEM_DATAGRAMS_QUEUED:

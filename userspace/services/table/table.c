@@ -15,6 +15,7 @@
 #include "base/text_fault.h"
 #include "cluster/read/sealed.h"
 #include "cluster/wire/peer_frame.h"
+#include "table/crash_mark.h"
 
 #define LOOK_NS  (100 * NS_PER_MS) /* at the cluster, and at a log that grows */
 #define PEEK_S   10u /* at most between two looks for a table that the node has not seen yet */
@@ -117,6 +118,33 @@ static bool look_at_cluster(struct table *t, struct writer_moment *moment,
     if (writes)
         (void)cluster_tiers(cluster, tiers);
     return table_note_cluster(t, &status) && writes && tiers->open;
+}
+
+struct crashes_call {
+    struct store *store;
+    struct settings_crashes crashes;
+};
+
+static void read_crashes(void *arg)
+{
+    struct crashes_call *call = arg;
+
+    call->crashes = store_settings(call->store)->table_crashes;
+}
+
+/* T6 of the design. A mark goes only when the settings have its crash, so it is looked at first. */
+static bool look_at_crashes(struct table *t)
+{
+    const bool has_mark = crash_mark_ns() != 0;
+    struct crashes_call call = { .store = t->config.store };
+
+    if (cluster_call(t->config.cluster, read_crashes, &call) < 0)
+        return false;
+    pthread_mutex_lock(&t->job.thread.lock);
+    t->crashes = call.crashes;
+    t->has_mark = has_mark;
+    pthread_mutex_unlock(&t->job.thread.lock);
+    return !has_mark && call.crashes.n < SETTINGS_CRASHES_MAX;
 }
 
 /* A stub gets its mark a little after the log has recorded the loss, so the writer looks again,
@@ -411,9 +439,10 @@ static int step(void *arg, struct job *j)
     struct writer_moment moment = { .holes = &t->holes };
     struct cluster_tiers tiers = { 0 };
     const bool has_lease = look_at_cluster(t, &moment, &tiers);
+    const bool is_trusted = look_at_crashes(t);
     char why[BUCKET_WHY_BYTES];
     const int fence = t->owner[0] != '\0' ? table_check_fence(t, why) : 1;
-    const bool writes = has_lease && fence == 0;
+    const bool may_write = is_trusted && fence == 0, writes = has_lease && may_write;
     int e = fence >= 0 ? 0 : t->leads ? fence : check_home(t, why);
 
     t->hold->rests = t->leader != 0 && t->leader != t->config.config->node.id;
@@ -423,8 +452,10 @@ static int step(void *arg, struct job *j)
         job_due(j, job_now_ns(j) + NS_PER_S);
     if (!writes || moment.history != t->needs_history)
         t->holes_ns = 0;
+    crash_mark_set_working(writes);
     if (writes)
         e = step_as_writer(t, &moment, &tiers);
+    crash_mark_set_working(writes && e > 0); /* its tasks may go on in the pool */
     if (t->writer != NULL) {
         publish(t, t->writer, &t->access);
         committed_rest(t->access.committed);
@@ -439,7 +470,7 @@ static int step(void *arg, struct job *j)
     }
     if (e >= 0 && !t->is_remembered && (!writes || t->peek_ns > job_now_ns(j)))
         job_due(j, t->peek_ns);
-    end_step(t, &moment, fence == 0, e < 0 || t->figures.problem[0] != '\0');
+    end_step(t, &moment, may_write, e < 0 || t->figures.problem[0] != '\0');
     return e;
 }
 

@@ -9,6 +9,7 @@
 #include <sys/resource.h>
 
 #include "base/text_fault.h"
+#include "table/crash_mark.h"
 #include "table/verify.h"
 
 #define NICENESS 10 /* of the verifier */
@@ -89,13 +90,41 @@ void table_put_writer(const struct table *t, sluice_v1_TableStatus *s)
                                   .commits = f->commits,
                                   .written_bytes = f->written_bytes,
                                   .failures = f->failures,
-                                  .overtaken_entries = f->overtaken };
+                                  .overtaken_entries = f->overtaken,
+                                  .crashes = (uint32_t)t->crashes.n };
     snprintf(s->location, sizeof s->location, "%s/%s", url, t->config.config->table.name);
     strcpy(s->problem, f->problem);
     if (f->is_loaded) {
         put_state(s, &f->state, &f->at);
         put_shape(t, s, f->state.shape, f->decimals_needed);
     }
+}
+
+/* With the lock. Says why no node writes the table, if that is so. */
+static void put_standstill(const struct table *t, bool lacks_writer, sluice_v1_TableStatus *s)
+{
+    const struct settings_crash *crash = t->crashes.at;
+
+    static_assert(SETTINGS_CRASHES_MAX == 2, "the sentence names both");
+    s->crashes = (uint32_t)t->crashes.n;
+    if (s->crashes == SETTINGS_CRASHES_MAX || (s->crashes > 0 && lacks_writer))
+        s->writer = 0;
+    if (s->crashes == SETTINGS_CRASHES_MAX)
+        snprintf(s->problem, sizeof s->problem,
+                 "the table is stopped until `sluice table resume`, because its writer has crashed "
+                 "on node %" PRIu64 ", and again on node %" PRIu64,
+                 crash[0].node, crash[1].node);
+    else if (t->has_mark)
+        strcpy(s->problem, "the table's writer has crashed on this node, which does not write it "
+                           "until the cluster has recorded the file " CRASH_MARK_NAME);
+    else if (lacks_writer && s->problem[0] == '\0' && s->crashes > 0)
+        snprintf(s->problem, sizeof s->problem,
+                 "no node writes the table while a voter is unreachable, because the writer has "
+                 "crashed on node %" PRIu64 ", and another crash could cost the quorum",
+                 crash[0].node);
+    else if (lacks_writer && s->problem[0] == '\0')
+        strcpy(s->problem, "no node writes the table: the leader lacks the history for risk "
+                           "scores, and no follower that has it can write");
 }
 
 /* With the lock. The leader has the figures and the problem of a follower that writes. The counters
@@ -122,9 +151,7 @@ static void put_known(struct table *t, const struct cluster_status *node,
         ret->behind_entries = MAX(ret->behind_entries, node->events_index - ret->index);
         ret->behind_ns = ret->behind_ns ?: lease.behind_since_ns;
     }
-    if (lease.lacks_writer && ret->problem[0] == '\0')
-        strcpy(ret->problem, "no node writes the table: the leader lacks the history for risk "
-                             "scores, and no follower that has it can write");
+    put_standstill(t, lease.lacks_writer, ret);
 }
 
 /* Only the leader shows the figures, so that a sum over all nodes has them once. */

@@ -47,6 +47,8 @@ struct table {
     char owner[33]; /* "": the node belongs to no cluster yet */
     uint16_t leader;
     bool leads;
+    struct settings_crashes crashes;
+    bool has_mark; /* of a crash that is not among those yet (crash_mark.h) */
     struct writer_figures figures;
     uint64_t behind_entries, behind_since_ns;
     sluice_v1_TableVerification verification;

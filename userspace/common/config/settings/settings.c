@@ -298,6 +298,7 @@ static const struct settings_family families[] = {
     FAMILY("audit.reads", reads),
     FAMILY("time.zone", zone),
     FAMILY("bars.conditions", conditions),
+    FAMILY("table.crashes", crashes),
     ENVELOPE(source),
     ENVELOPE(detail_type),
     ENVELOPE(account),

@@ -52,6 +52,8 @@
  *   time.zone            a zone           not set: times without a zone are refused
  *   bars.conditions      none | cta | utp  not set: bars of trades with special sale conditions are
  *                                         refused, unless the query chooses
+ *   table.crashes        NODE@NS,...      not listed. Adds crashes of the table's writer, and
+ *                                         two stop the table
  *   source.<network>     allow | deny     not listed
  *   limit.source_per_s   0..10000000      0: datagrams a second of one source; 0 is no limit
  *   limit.source_burst   1..10000000      1000
@@ -96,6 +98,8 @@
 #define SETTINGS_SOURCES_MAX         256u
 #define SETTINGS_LIMITS              4u
 #define SETTINGS_DAYS_MAX            36500u
+#define SETTINGS_CRASHES_MAX         2u /* so many stop the table */
+#define SETTINGS_CRASHES_KEY         "table.crashes"
 
 enum settings_durability { SETTINGS_AUTO, SETTINGS_REGION, SETTINGS_QUORUM };
 enum settings_unreachable { SETTINGS_REGION_WAIT, SETTINGS_REGION_FAIL, SETTINGS_REGION_DEGRADE };
@@ -144,12 +148,20 @@ struct settings_envelope {
         "market.data", "market.event", "000000000000", "local"                                     \
     }
 
+struct settings_crashes {
+    uint64_t n;
+    struct settings_crash {
+        uint64_t node, unix_ns;
+    } at[SETTINGS_CRASHES_MAX];
+};
+
 struct settings {
     uint8_t known[SETTINGS_TYPES];      /* 1: built in, or named; an unknown type is never taken */
     uint8_t durability[SETTINGS_TYPES]; /* enum settings_durability */
     char name[SETTINGS_TYPES][SETTINGS_NAME_BYTES];
     uint32_t audit_reads;     /* 1: the audit trail records reads of events */
     uint32_t bars_conditions; /* enum bars_conditions */
+    struct settings_crashes table_crashes;
     uint64_t skew_past_ms;
     uint64_t skew_future_ms;
     uint64_t retention_bytes, retention_disk_percent; /* 0: no limit */
@@ -176,8 +188,8 @@ static_assert(sizeof(struct settings_admit) == 12 && sizeof(struct settings_sour
                       2 * SETTINGS_TYPES + SETTINGS_LIMITS + sizeof(struct settings_policy) &&
                   sizeof(struct settings) ==
                       SETTINGS_TYPES * (4 + SETTINGS_NAME_BYTES) + 92 + 2 * SETTINGS_VALUE_BYTES +
-                          sizeof(struct settings_envelope) + sizeof(struct settings_policy) +
-                          sizeof(struct settings_overlay),
+                          sizeof(struct settings_crashes) + sizeof(struct settings_envelope) +
+                          sizeof(struct settings_policy) + sizeof(struct settings_overlay),
               "no padding: compared as bytes");
 
 void settings_init(struct settings *s);
@@ -203,7 +215,7 @@ struct setting_line {
  * and in the shadow. */
 #define SETTINGS_TYPES_SET (5u + SETTINGS_TYPES - SETTINGS_CUSTOM_MIN)
 #define SETTINGS_LINES_MAX                                                                         \
-    ((SETTINGS_TYPES - SETTINGS_CUSTOM_MIN) + 26u + 2u * SETTINGS_TYPES_SET +                      \
+    ((SETTINGS_TYPES - SETTINGS_CUSTOM_MIN) + 27u + 2u * SETTINGS_TYPES_SET +                      \
      2u * (2u * SETTINGS_TYPES_SET + SETTINGS_LIMITS + SETTINGS_SOURCES_MAX))
 
 /* Calls line() for every known key, in the order of the table above, then by type number or

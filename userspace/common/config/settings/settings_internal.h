@@ -82,6 +82,12 @@ int settings_set_conditions(struct settings *s, const struct settings_family *f,
 void settings_list_conditions(const struct settings *s, const struct settings_family *f,
                               const struct settings_listing *l);
 
+/* settings_crashes.c */
+int settings_set_crashes(struct settings *s, const struct settings_family *f,
+                         const struct settings_change *c);
+void settings_list_crashes(const struct settings *s, const struct settings_family *f,
+                           const struct settings_listing *l);
+
 /* settings_zone.c */
 int settings_set_zone(struct settings *s, const struct settings_family *f,
                       const struct settings_change *c);

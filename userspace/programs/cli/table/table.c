@@ -1,6 +1,6 @@
 /*
- * table.c - `sluice table`: shows the Iceberg table, and has the node verify or rebuild it. The
- * command only asks how far the work is, so that work goes on if the command is ended.
+ * table.c - `sluice table`: shows the Iceberg table, and has the node verify, rebuild or resume it.
+ * The command only asks how far the work is, so that work goes on if the command is ended.
  */
 #include <inttypes.h>
 #include <poll.h>
@@ -11,6 +11,7 @@
 #include "base/json/json_make.h"
 #include "cli/common/subcommand.h"
 #include "cli/table/table_status.h"
+#include "config/settings/settings.h"
 
 #define POLL_MS_MIN 50
 #define POLL_MS_MAX 2000
@@ -145,6 +146,23 @@ static int rebuild(struct asking *a)
     return rc ?: print_status(a, s->problem[0] == '\0');
 }
 
+/* The crashes are a replicated setting, so `sluice config history` shows them, and this command. */
+static int resume(struct asking *a)
+{
+    const struct admin_request q = { .which = ADMIN_SETTING_SET,
+                                     .setting_set = { .key = SETTINGS_CRASHES_KEY } };
+    const struct cli_options *o = &a->options->common;
+    sluice_v1_SettingEntry entry = sluice_v1_SettingEntry_init_zero;
+    const int rc = cli_call(o, &q, ADMIN_BODY_SETTING, sluice_v1_SettingEntry_fields, &entry);
+
+    if (rc != CLI_OK)
+        return rc;
+    if (o->json)
+        return cli_print_json(JSON_MAKE(MEMBER("index", entry.index)), CLI_OK);
+    puts("the table is written again, and its earlier crashes no longer count");
+    return cli_finish(CLI_OK);
+}
+
 static json_t *verification_json(const sluice_v1_TableVerification *v)
 {
     return JSON_MAKE(MEMBER("equal", json_boolean(v->differences == 0)),
@@ -217,6 +235,14 @@ static const struct table_command {
         .examples = "  sluice table rebuild --no-wait\n",
         .exits = SUBCOMMAND_EXITS("the table has a problem") },
       rebuild },
+    { { .name = "resume",
+        .args = { 0, 0, "no argument" },
+        .summary = "resumes the table after crashes of its writer",
+        .about = "After two crashes of its writer, the cluster stops the table. This command\n"
+                 "lets the writer continue, and sets the count of crashes to zero. Run it on\n"
+                 "any node.\n",
+        .examples = "  sluice table resume\n" },
+      resume },
 };
 
 int table_main(int argc, char **argv)

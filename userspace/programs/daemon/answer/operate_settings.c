@@ -178,6 +178,21 @@ int pipeline_recent_settings(void *arg, bool history, admin_setting_fn each, voi
     return list_settings(arg, history, false, each, each_arg);
 }
 
+/* Nodes of the previous release permanently ignore a setting that they do not know. So all members
+ * must be known to support it, even if another node leads. */
+static int check_version(struct pipeline *p, const char *key, char sentence[LOG_ERROR_BYTES])
+{
+    const int node = strcmp(key, SETTINGS_CRASHES_KEY) == 0
+                         ? cluster_lacking(p->cluster, PEER_VERSION_CRASHES)
+                         : 0;
+
+    if (node <= 0)
+        return node;
+    return text_fail(sentence, LOG_ERROR_BYTES, -EOPNOTSUPP,
+                     "%s: earlier releases do not know this setting",
+                     cluster_lack((uint32_t)node).text);
+}
+
 /* A schema is for one number and one name. Changes the settings. */
 static int check_schemas(struct settings *s, const sluice_v1_Setting *change,
                          char sentence[LOG_ERROR_BYTES])
@@ -213,7 +228,8 @@ static int64_t set(struct settings_call *call, sluice_v1_Setting *change,
     if (index == 0 && strcmp(change->key, SETTINGS_ZONE_KEY) == 0)
         index = pipeline_zone_check(change->value, sentence);
     if (index == 0)
-        index = check_schemas(&call->settings, change, sentence);
+        index = check_version(call->p, change->key, sentence)
+                    ?: check_schemas(&call->settings, change, sentence);
     if (index == 0)
         index = pipeline_commit_setting(call->p, epoch, change, asker, sentence);
     if (index > 0 && strncmp(change->key, "type.", strlen("type.")) == 0)

@@ -84,6 +84,7 @@ enum {
     KEEPER_HOME,
     KEEPER_RUNS,
     KEEPER_ZONE,
+    KEEPER_CRASHES,
     KEEPER_JOBS
 };
 
@@ -244,6 +245,8 @@ int pipeline_home_step(void *arg, struct job *j);
 /* pipeline_runs.c. The second function saves a clean stop, after the archiver and the table. */
 int pipeline_runs_step(void *arg, struct job *j);
 void pipeline_runs_end(struct pipeline *p);
+/* pipeline_crashes.c. The job runs on a node with a table. */
+int pipeline_crashes_step(void *arg, struct job *j);
 
 /* pipeline_needs.c */
 void needs_init(struct pipeline *p);

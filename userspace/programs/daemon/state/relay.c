@@ -192,11 +192,12 @@ static void on_lost(int error)
     atomic_fetch_add(&relay.shared->lost, 1);
 }
 
-/* The sentence of a failed assertion, and of the C library's own checks. abort() goes on then. */
+/* Lets out the sentence of a failed assertion, or of the C library's own checks. The process then
+ * ends, also if another one has sent the signal. */
 static void on_abort(int number)
 {
-    (void)number;
     relay_flush();
+    raise(number);
 }
 
 int relay_start(void)

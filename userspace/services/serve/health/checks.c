@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/output/bytes_text.h"
+#include "config/settings/settings.h"
 #include "net/fault.h"
 #include "serve/cluster/state.h"
 #include "serve/health/state_json.h"
@@ -126,7 +127,9 @@ static void check_archive_and_table(const struct problem_sink *to,
                     "the bucket has nothing of the last %" PRIu64 " min, and lacks %" PRIu64
                     " event%s",
                     archived_s / 60, a->unsafe_events, plural(a->unsafe_events));
-    if (t->problem[0] != '\0')
+    if (t->crashes >= SETTINGS_CRASHES_MAX)
+        problem_say(to, PROBLEM_TABLE_STOPPED, "", "%s", t->problem);
+    else if (t->problem[0] != '\0')
         problem_say(to, PROBLEM_TABLE_FAILING, "", "the table: %s", t->problem);
     else if (t->is_loaded && t->behind_entries > 0 && t->behind_ns / NS_PER_S > limits->table_s)
         problem_say(to, PROBLEM_TABLE_BEHIND, "", "the table is %llu min behind the log",
