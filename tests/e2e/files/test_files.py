@@ -466,6 +466,53 @@ def test_a_zip_archive_is_read_to_its_end():
     expect_equal(send(write("end", data + data + bytes(9)))[0]["sent"], 4, "of two archives in one file")
 
 
+def changed_in_place(keeps_directory, new):
+    """A zip archive whose last directory lists only the new members, and not the old member "a"."""
+    file = io.BytesIO()
+    with zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED) as archive:
+        archive.writestr("a", HEADER + rows("DELETED", 2))
+        archive.writestr("kept", HEADER + rows("KEPT", 2))
+    with zipfile.ZipFile(file, "a", zipfile.ZIP_DEFLATED) as archive:
+        del archive.filelist[0], archive.NameToInfo["a"]
+        archive.comment = b"changed"
+        if keeps_directory:
+            archive.start_dir = len(file.getvalue())
+        for name in new:
+            archive.writestr(name, HEADER + rows("NEW", 2))
+    assert zipfile.ZipFile(file).namelist() == ["kept", *new] and zipfile.ZipFile(file).testzip() is None
+    return file.getvalue()
+
+
+@pytest.mark.parametrize("keeps_directory", [False, True])
+@pytest.mark.parametrize("new", ["", "a"])
+def test_the_deleted_member_of_a_zip_archive_is_not_loaded(keeps_directory, new):
+    data = changed_in_place(keeps_directory, new)
+    for args in [write("changed", data)], [write("changed", data), "--skip-bad"], ["-"]:
+        said = send(*args, "--source", "deleted", text=data if args == ["-"] else None, code=4)[1]
+        assert "a deleted or replaced member; unpack it with unzip" in said and count("deleted") == 0, said
+
+
+def test_a_zip_archive_from_a_pipe_is_sent_whole_or_up_to_its_break():
+    data = zipped({name: HEADER + rows(name, 9000) for name in "AB"}, zipfile.ZIP_STORED)
+    assert "is truncated" in send("-", "--source", "piped-zip", text=data[:-9999], code=4)[1]
+    assert 9000 < count("piped-zip") < 18000
+    send("-", "--source", "piped-zip", text=data)
+    assert count("piped-zip") == 18000
+
+
+@pytest.mark.parametrize("method", [zipfile.ZIP_BZIP2, zipfile.ZIP_LZMA])
+def test_a_sound_zip_archive_is_never_called_damaged(method):
+    """Whether libarchive reads these methods without their sizes depends on its version."""
+    members = {"a": HEADER + rows("METHOD", 3)}
+    assert send(write("method", zipped(members, method)))[0]["sent"] == 3
+    with start(write("streamed", zipped(members, method, streamed=True)), "--json-summary") as p:
+        out, said = p.communicate(None, WAIT_S)
+    if p.returncode == 0:
+        assert json.loads(out)["sent"] == 3
+    else:
+        assert b"cannot be unpacked as a stream" in said and b"fetch it again" not in said, said
+
+
 def test_a_zip_member_may_begin_with_a_dot_and_only_metadata_is_skipped_in_silence() -> None:
     data = {name: HEADER + rows(symbol, 1) for name, symbol in
             {".SPX.csv": ".SPX", "d/.dji.CSV": ".DJI", ".N225": ".N225", ".cache/a": "A"}.items()}

@@ -7,6 +7,7 @@
 #include <archive.h>
 #include <archive_entry.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <locale.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -16,6 +17,7 @@
 #include <zstd_errors.h>
 
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/text_fault.h"
 #include "base/utf8.h"
 #include "import/file/dbn.h"
@@ -39,7 +41,8 @@
     F(archive_read_new) F(archive_read_support_format_zip_streamable) F(archive_read_open) \
     F(archive_read_next_header) F(archive_read_data_block) F(archive_read_free) \
     F(archive_filter_bytes) F(archive_errno) F(archive_error_string) F(archive_entry_pathname) \
-    F(archive_entry_filetype) F(archive_entry_is_encrypted)
+    F(archive_entry_filetype) F(archive_entry_is_encrypted) F(archive_entry_size_is_set) \
+    F(archive_format_name)
 static struct { FUNCTIONS(LIBRARY_POINTER) } lib;
 /* clang-format on */
 static struct library library = { "libarchive.so.13", "libarchive13", FUNCTIONS(LIBRARY_NAME),
@@ -141,7 +144,7 @@ static ssize_t last_line_read(struct unpack *u, uint8_t *to)
     return n;
 }
 
-static ssize_t file_read(struct unpack *u, void *to, size_t bytes)
+static ssize_t packed_read(struct unpack *u, void *to, size_t bytes)
 {
     if (u->is_file && bytes > u->packed_bytes_max - u->packed_bytes)
         bytes = u->packed_bytes_max - u->packed_bytes;
@@ -170,7 +173,7 @@ static int raw_need(struct unpack *u, size_t bytes)
         memmove(u->raw, u->raw + u->raw_at, raw_left(u));
         u->raw_end -= u->raw_at;
         u->raw_at = 0;
-        n = file_read(u, u->raw + u->raw_end, RAW_BYTES - u->raw_end);
+        n = packed_read(u, u->raw + u->raw_end, RAW_BYTES - u->raw_end);
         if (n <= 0)
             return (int)n;
         u->raw_end += (size_t)n;
@@ -191,6 +194,9 @@ static int raw_demand(struct unpack *u, size_t bytes)
 
 static int damaged(struct unpack *u, const char *why)
 {
+    if (u->zip.may_need_directory)
+        return fail(u, "cannot be unpacked as a stream, because its sizes follow its data and its "
+                       "method is not deflate; unpack it with unzip or 7z, and send its files");
     return fail(u, "is damaged (%s: %.*s), so what was read of it may be wrong; fetch it again",
                 unpack_kind_name(u->kind), (int)strcspn(why, "\n"), why);
 }
@@ -207,7 +213,7 @@ static ssize_t raw_copy(struct unpack *u, void *to, size_t bytes)
 
 static ssize_t plain_step(struct unpack *u, void *to, size_t bytes)
 {
-    const ssize_t n = raw_left(u) > 0 ? raw_copy(u, to, bytes) : file_read(u, to, bytes);
+    const ssize_t n = raw_left(u) > 0 ? raw_copy(u, to, bytes) : packed_read(u, to, bytes);
 
     u->ended = n == 0;
     return n;
@@ -367,13 +373,36 @@ static int raw_skip(struct unpack *u, uint64_t bytes)
     return 0;
 }
 
+static int zip_deleted_fail(struct unpack *u)
+{
+    u->zip.has_deleted = true;
+    return fail(u, "was changed in place, and still has the bytes of a deleted or replaced member; "
+                   "unpack it with unzip, which leaves those out, and send its files");
+}
+
+/* Passes over the zeros after an archive. Returns as zip_directory_skip(). */
+static int zip_next_find(struct unpack *u)
+{
+    int rc;
+
+    while ((rc = raw_need(u, 1)) > 0 && u->raw[u->raw_at] == 0)
+        u->raw_at++;
+    if (rc > 0)
+        rc = raw_need(u, 4);
+    if (rc <= 0)
+        return rc;
+    if (little(u->raw + u->raw_at, 4) == ZIP_DIRECTORY) /* a newer one of the same members */
+        return zip_deleted_fail(u);
+    return kind_of(u->raw + u->raw_at, 4) == UNPACK_ZIP ? 1 : change_check(u, unpack_seen(u));
+}
+
 /* Passes over the directory (PKWARE's APPNOTE, 4.3) up to its end record. libarchive does not read
  * it from a stream, and skips a member whose header is damaged, so only this shows that the archive
  * is whole. Returns 1 if another archive follows, 0 if none does, or an error. */
 static int zip_directory_skip(struct unpack *u)
 {
-    uint64_t listed = 0; /* members with contents */
-    int rc;
+    uint64_t listed = 0;      /* members with contents */
+    uint64_t said_offset = 0; /* of the directory in its archive, as the end record has it */
 
     if (raw_demand(u, 22) < 0)
         return -EILSEQ;
@@ -382,6 +411,8 @@ static int zip_directory_skip(struct unpack *u)
 
     if (first != NULL)
         u->raw_at = (size_t)(first - u->raw);
+    const uint64_t offset = u->packed_bytes - raw_left(u) - u->zip.begin;
+
     for (uint64_t mark = 0; mark != ZIP_END;) {
         if (raw_demand(u, 22) < 0) /* the end record, which follows all others */
             return -EILSEQ;
@@ -399,18 +430,18 @@ static int zip_directory_skip(struct unpack *u)
         if (bytes == 0)
             return damaged(u, "its directory is broken");
         listed += mark == ZIP_DIRECTORY && little(h + 16, 4) != 0; /* the CRC of nothing is 0 */
+        if (mark == ZIP_END && little(h + 16, 4) != UINT32_MAX)
+            said_offset = little(h + 16, 4);
         if (raw_skip(u, bytes) < 0)
             return -EILSEQ;
     }
+    /* An update that keeps the old directory looks like a second archive, but its offsets count
+     * from the beginning of the first. */
+    if (listed < u->zip.members || (u->zip.begin > 0 && said_offset > offset))
+        return zip_deleted_fail(u);
     if (listed > u->zip.members)
         return damaged(u, "a member of its directory is missing");
-    while ((rc = raw_need(u, 1)) > 0 && u->raw[u->raw_at] == 0)
-        u->raw_at++;
-    if (rc > 0)
-        rc = raw_need(u, 4);
-    return rc <= 0                                        ? rc
-           : kind_of(u->raw + u->raw_at, 4) == UNPACK_ZIP ? 1
-                                                          : change_check(u, unpack_seen(u));
+    return zip_next_find(u);
 }
 
 static int zip_open(struct unpack *u)
@@ -461,6 +492,11 @@ static int zip_entry_read(struct unpack *u)
     utf8_make_plain(u->member);
     if (lib.archive_entry_is_encrypted(entry))
         return fail(u, "is encrypted; unpack it with unzip and its password");
+    const char *method = lib.archive_format_name(u->zip.reader) ?: "";
+
+    u->zip.may_need_directory |= !lib.archive_entry_size_is_set(entry) &&
+                                 !strstr(method, "(deflation)") &&
+                                 !strstr(method, "(uncompressed)");
     u->zip.members += lib.archive_entry_filetype(entry) == AE_IFLNK; /* its contents are read */
     u->ended = false;
     return 1;
@@ -613,6 +649,40 @@ struct input unpack_input(struct unpack *u)
                            .is_whole = S_ISREG(u->stat.st_mode) || u->kind != UNPACK_PLAIN };
 }
 
+/* Copies the whole pipe, whose first bytes are in raw, into the file. */
+static int pipe_copy(struct unpack *u, int to)
+{
+    int e = file_write(to, u->raw, u->raw_end, 0);
+    ssize_t n = 1;
+
+    for (uint64_t at = u->raw_end; e == 0 && n > 0; at += (size_t)n) {
+        n = read(u->fd, u->head, UNPACK_HEAD_BYTES);
+        e = n < 0 ? -errno : file_write(to, u->head, (size_t)n, at);
+    }
+    return e;
+}
+
+/* Replaces the pipe by a copy, and refuses that if it has a deleted member. Other faults are left
+ * to the reader, which gets the bytes before them. */
+static int zip_pipe_save(struct unpack *u)
+{
+    const char *folder = getenv("TMPDIR") ?: "/var/tmp";
+    const int copy = open(folder, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    const int e = copy < 0 ? -errno : pipe_copy(u, copy);
+    struct unpack trial;
+
+    u->zip.is_saved = copy >= 0;
+    u->fd = copy >= 0 ? copy : u->fd;
+    if (e < 0)
+        return fail(u, "is a zip archive from a pipe, and cannot be saved in %.100s ($TMPDIR): %s",
+                    folder, strerror(-e));
+    for (int rc = unpack_init(&trial, copy, NULL, false) ?: 1; rc > 0;)
+        rc = unpack_next(&trial);
+    unpack_fini(&trial);
+    (void)lseek(copy, (off_t)u->raw_end, SEEK_SET);
+    return trial.zip.has_deleted ? zip_deleted_fail(u) : 0;
+}
+
 int unpack_init(struct unpack *u, int fd, const struct unpack_seen *earlier, bool has_writer)
 {
     const off_t at = earlier ? lseek(fd, earlier->offset, SEEK_SET) : lseek(fd, 0, SEEK_CUR);
@@ -639,13 +709,16 @@ int unpack_init(struct unpack *u, int fd, const struct unpack_seen *earlier, boo
             ? (u->zstd = ZSTD_createDStream()) == NULL
             : u->kind == UNPACK_GZIP && inflateInit2(&u->z, 16 + MAX_WBITS) != Z_OK)
         return fail(u, "cannot be read: %s", strerror(ENOMEM));
-    return 0;
+    return u->kind == UNPACK_ZIP && !u->is_file ? zip_pipe_save(u) : 0;
 }
 
 void unpack_fini(struct unpack *u)
 {
     inflateEnd(&u->z);
     zip_close(u);
+    if (u->zip.is_saved)
+        close(u->fd);
+    u->zip.is_saved = false;
     ZSTD_freeDStream(u->zstd);
     dbn_close(u->dbn);
     u->dbn = NULL;

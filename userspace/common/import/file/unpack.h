@@ -2,7 +2,9 @@
  * unpack.h - the contents of a file or a pipe, whether plain or packed by gzip, zstd or zip.
  *
  * The first bytes say how it is packed, never its name. A zip archive has several members, and
- * everything else has one. An archive is read once from its beginning, so it may come from a pipe.
+ * everything else has one. An archive is read from its beginning, so it may come from a pipe. Only
+ * the directory at the end of a zip archive shows that a member was deleted. So a zip archive from
+ * a pipe is first saved to a nameless file in $TMPDIR, and checked for that.
  *
  * Thread:  one reader, one thread.
  * Memory:  UNPACK_HEAD_BYTES, 128 KiB, and the window of zstd: 128 MiB at most.
@@ -35,7 +37,7 @@ struct unpack_seen {
 };
 
 struct unpack {
-    int fd;           /* borrowed */
+    int fd;           /* borrowed, unless zip.is_saved */
     struct stat stat; /* at the beginning */
     bool is_file;     /* with a size: only so many bytes are read */
     off_t offset;     /* where they begin */
@@ -63,7 +65,10 @@ struct unpack {
         uint64_t members;      /* with contents, that the reader has found */
         const void *block;     /* the reader's contents that are not passed on yet */
         size_t block_bytes;
-        uLong crc; /* of the member so far */
+        uLong crc;               /* of the member so far */
+        bool may_need_directory; /* a member's method has no end mark that libarchive follows */
+        bool has_deleted;        /* the error is about a member that the directory does not list */
+        bool is_saved;           /* fd is the copy of a pipe */
     } zip;
 };
 
