@@ -71,7 +71,8 @@ static void table_read(struct layout *l, struct input *in)
         if (rc > 0)
             survey_late_row(&plan.survey, plan.survey.records, &r.row);
         if (rc == -EINVAL)
-            layout_is_footer(r.row.lines.record, r.row.lines.record_bytes, l->separator);
+            (void)(layout_is_remark(r.row.lines.record, r.row.lines.record_bytes, l->separator) ||
+                   layout_is_closing_note(&r.row));
     }
     doubts_find(l);
     read_csv_fini(&r);

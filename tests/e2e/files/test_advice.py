@@ -149,6 +149,7 @@ CASES = [
     (pcap([mold(1, ITCH)]), "FILE --symbol A", "~--symbol", {"price": 2}),
     (pcap([mold(1, ITCH)]), "FILE --group 239.1.1.2:5000", "~--group", {"price": 2}),
     (blocks(ITCH), f"FILE {DAY} --group 239.1.1.1:5000", "~--group", {"price": 2}),
+    (HEAD + f"{MS},A,2,-5", "FILE", "--signed-sizes", {"size": 5, "aggressor": "sell"}),
     # JSON.
     (TICK.replace(":2}", ":2.0000000000000000000001}"), "FILE", "--round 8"),
     (f'[[{MS},"A",2]]', "FILE", "--columns time,symbol,price"),
@@ -179,6 +180,7 @@ CASES = [
     (OWN[:-1] + f",\ntrade,1,{AT},A,2,5,3", "--csv FILE", "--other-columns skip"),
     (OWN[:-1] + f",m\ntrade,1,{AT},A,2,5,true", "--csv FILE --map m=aggressor", "~--map --map m=buyer_is_maker",
      {"aggressor": "sell"}),
+    (OWN + f"trade,1,{AT},A,2,-5", "--csv FILE", "--signed-sizes", {"size": 5, "aggressor": "sell"}),
     (OWN + f"trade,1,{AT},A,2,5", "--csv FILE --map Last=price", "~--map"),
     (OWN + f'trade,1,{AT},A,"2,0",5', "--csv FILE", "--decimal-comma"),
     (OWN + f'trade,1,{AT},A,"2,0",5\ntrade,2,{AT},A,1.000,5\ntrade,3,{AT},A,"2,0",5', "--csv FILE --skip-bad",

@@ -447,6 +447,11 @@ def test_two_rows_with_one_id_stop_the_load_of_all_files():
     expect_equal(count("one-id"), 0, "events")
 
 
+def test_a_header_that_is_not_utf8_is_named_with_csv():
+    path = write("gbk", "timestamp,symbol,价格\n2024-01-02T14:30:00Z,A,2\n".encode("gbk"))
+    assert "header is not UTF-8" in run("--csv", path, "--map", "价格=price", "--type", "trade", code=4)[1]
+
+
 @pytest.mark.parametrize("pack", [gzip.compress, zstd, lambda data: zipped({"a": data}),
                                   lambda data: zipped({"a": data}, zipfile.ZIP_STORED, True)])
 def test_a_truncated_archive_ends_with_a_sentence_and_no_cut_row_is_stored(pack):

@@ -48,6 +48,10 @@ def bars(names: str, rows: Iterable[str]) -> str:
     return table(f"{names},Symbol,{OHLC},Volume", (f"{row},A,{BAR},{SIZES[i % 12]}" for i, row in enumerate(rows)))
 
 
+def sides(*rows: str) -> str:
+    return table("Time,Symbol,Price,Side,Quantity", (f"{T[i]},A,10.5,{row}" for i, row in enumerate(rows)))
+
+
 def priced(*prices: float) -> str:
     return table("Time,Symbol,Price,Size", (f"{T[i]},A,{price},{SIZES[i]}" for i, price in enumerate(prices)))
 
@@ -78,6 +82,12 @@ QUOTES = "Time,Symbol,Bid,Bid Size,Ask,Ask Size"
 
 # These are read alike from a table and from JSON.
 CASES: dict[str, Case] = {
+    "size: negative sales": Case(sides("BUY,5", "SELL,-3", "Sell,-0.5", "SELL,(2)"), "", "size", [5, 3, 0.5, 2]),
+    "size: a negative sale among others": Case(sides("SELL,-3", "BUY,5", "SELL,3"), "", "size", [3, 5, 3],
+                                               "negative; --signed-sizes", "--signed-sizes"),
+    "size: signs in place of sides": Case(sides("BOT,5", "SLD,-3").replace("Side", "Way"), "", "aggressor",
+                                          ["buy", "sell"], "negative; --signed-sizes", "--signed-sizes"),
+    "size: a negative purchase": Case(sides("BUY,5", "SELL,-3", "BUY,-5"), "--signed-sizes", refusal="is negative"),
     "time: under an unknown name": Case(
         trades("Date,TIME_M", f"{DAY},9:30:00.25"), NEW_YORK, "timestamp", ["14:30:00.25"]),
     "time: with its date, beside a date": Case(trades("trade_date,order_execution_time", f"{DAY},{DAY}T10:30:00"), UTC,
@@ -272,6 +282,7 @@ TABLE_CASES: dict[str, Case] = {
         f"x,{s},1709649000000000,1,7,buy,2,5" for s in "ABC")), "--only symbol=b,C", "symbol", ["B", "C"]),
     "row: an id twice": Case(trades("Time,id", *(f"{T[i]},{i % 7}" for i in range(8))), "--source s",
                              refusal="line 9: has the id of an earlier row"),
+    "row: a purchase with a negative size": Case(sides("BUY,5", "SELL,-3", "BUY,-5"), "", refusal="line 4: the size is"),
     "row: a row twice": Case(table("Time,id,Symbol,Price,Size", [f"{T[0]},1,A,2,3"] * 2), "--source s", "size", [3, 3]),
     "source: BitMEX": Case("timestamp,symbol,side,size,price,tickDirection,trdMatchID,grossValue\n"
                            f"{DAY}D09:30:00.5,ETHUSD,Buy,1,3,PlusTick,7,3", "", "source", ["bitmex"]),
@@ -315,7 +326,11 @@ def test_a_file_is_read_rightly_or_refused(tmp_path: Path, case: Case) -> None:
 @pytest.mark.parametrize("earlier, last, is_cut", [
     (["1500,XNAS"] * 12, "1500,X", True), (["1500", "2000"], "1", True),
     (["100", "1500"] * 6, "1", True), (["100", "250"], "5", False), (["1500", "7"] * 6, "1", False),
-    (["15000000"] * 200, "1500000", False), (["1500"] * 12, "0", False), (["1,Chicago"], "1,ARCA", False)])
+    (["15000000"] * 200, "1500000", False), (["1500"] * 12, "0", False), (["1,Chicago"], "1,ARCA", False),
+    (["104100.2171", "4418.2183"] * 6, "5531.22", False), (["104100.2170"] * 12, "31.2225", False),
+    (["104100.2171", "4418.2183"] * 6, "5531.2", True), (["104100.2171", "4418.2183"] * 6, "5531.", True),
+    (["104100.2171", "4418.2183"] * 6, "5531.20", True), (["104100.2170", "4418.2183"] * 6, "5531.22", True),
+    (["104100.25"] * 12, "104", True), (["0.12345678"] * 12, "0.123", True)])
 def test_a_last_row_without_a_line_end_is_cut_if_it_is_unlike_all_others(
         tmp_path: Path, earlier: list[str], last: str, is_cut: bool) -> None:
     (tmp_path / "file").write_text(table("Time,Symbol,Price,Size" + ",Venue" * ("," in earlier[0]), (
@@ -323,6 +338,43 @@ def test_a_last_row_without_a_line_end_is_cut_if_it_is_unlike_all_others(
     done = dry_run(tmp_path, "")[0]
     assert (done.returncode, "seems to be cut off" in done.stderr) == (4 * is_cut, is_cut), done.stderr
     assert dry_run(tmp_path, "--take-last-row")[0].returncode == 0
+
+
+NOTES = ["数据来源:示例公司", '"この表の無断転載はご遠慮ください。"', "Quelle:Beispielbörse,,,", "2024年3月5日現在のデータです",
+         "Endofthereport", "Source: Example, Inc., all rights reserved", "Источник\n\n更新日:2024/03/05"]
+
+
+@pytest.mark.parametrize("end", ["\n", "\r\n\r\n", ""])
+@pytest.mark.parametrize("note", [*(note.encode() for note in NOTES), NOTES[0].encode("gbk")])
+def test_a_note_below_the_table_is_skipped_in_any_language(tmp_path: Path, note: bytes, end: str) -> None:
+    for text, options in (trades("Time", *T[:3]), ""), (yahoo(days(DAY, 1, 3)), "--symbol A"):
+        (tmp_path / "file").write_text(text + "\n")
+        wanted = dry_run(tmp_path, options)[1]
+        (tmp_path / "file").write_bytes(text.encode() + b"\n" + note + end.encode())
+        done, events = dry_run(tmp_path, options)
+        assert (done.returncode, len(events), events) == (0, 3, wanted), done.stderr
+
+
+@pytest.mark.parametrize("rest, is_good", [
+    ("数据来源:示例数据有限公司", True), ("平安\n", True), ("平安", False), ("ABCDE", False), ("AAA,N/A,N/A,N/A\n", False),
+    (f"AAA, {T[1]}, x, 5\n", False), (f"AAA;{T[1]};2;5\n", False), ("17096\n", False), (f"平安\nAAA,{T[1]},2,5\n", False)])
+def test_a_heading_or_a_broken_row_is_no_note(tmp_path: Path, rest: str, is_good: bool) -> None:
+    (tmp_path / "file").write_text(f"Symbol,Time,Price,Size\n平安银行,{T[0]},2,5\n{rest}")
+    done = dry_run(tmp_path, "")[0]
+    assert (done.returncode, "line 3" in done.stderr) == (0 if is_good else 4, not is_good), done.stderr
+
+
+@pytest.mark.parametrize("encoding, name", [("gbk", "价格"), ("shift_jis", "価格"), ("cp1252", "Kurs €")])
+def test_a_header_that_is_not_utf8_is_named_as_the_cause(tmp_path: Path, encoding: str, name: str) -> None:
+    (tmp_path / "m.yaml").write_text("input: csv\nids: content\nfields: {type: {value: trade}, timestamp: timestamp, "
+                                     f"""symbol: symbol, size: size, price: "['{name}']"}}""")
+    for options in f"--map '{name}=price'", "--format ./m.yaml":
+        for saved_as, is_good in ("utf-8", True), (encoding, False):
+            (tmp_path / "file").write_text(f"timestamp,symbol,{name},size\n{T[0]},A,2,5\n", saved_as)
+            done = dry_run(tmp_path, options)[0]
+            assert (done.returncode == 0, "header is not UTF-8" in done.stderr) == (is_good, not is_good), done.stderr
+    (tmp_path / "file").write_text(f"timestamp,symbol,price,size,{name}\n{T[0]},A,2,5,x\n", encoding)
+    assert dry_run(tmp_path, "")[0].returncode == 0
 
 
 def test_rows_that_are_left_out_are_counted_and_a_pipe_does_not_wait_until_them(tmp_path: Path) -> None:

@@ -81,7 +81,7 @@ def rescaled(number: tuple[int, int], scale: int, may_be_negative: bool) -> int:
     if abs(digits) > DIGITS_MAX:
         raise ValueError(f"with {scale} decimals, it has too many digits")
     if digits < 0 and not may_be_negative:
-        raise ValueError("a size cannot be negative")
+        raise ValueError('a size cannot be negative: for a sale, send abs(size) with the aggressor "sell"')
     return digits
 
 

@@ -11,6 +11,7 @@
 #include <strings.h>
 
 #include "base/text.h"
+#include "base/utf8.h"
 #include "import/json/json_event.h"
 
 #define ATTRIBUTE_PREFIX  "attributes."
@@ -752,7 +753,15 @@ int csv_header_read(struct csv_header *h, struct csv_row *row, const struct tabl
         return csv_row_fail(row, ": no header, which names the columns");
     if (rc == -EINVAL && row->lines.record_bytes > 0 && *row->lines.record == '{')
         return json_say(row);
-    return rc < 0 ? rc : columns_take(h, row, o);
+    if (rc < 0)
+        return rc;
+    const bool is_utf8 = utf8_valid(row->lines.record, row->lines.record_bytes);
+
+    rc = columns_take(h, row, o);
+    if (rc == -EINVAL && !is_utf8)
+        snprintf(row->error + strlen(row->error), row->error_bytes_max - strlen(row->error),
+                 "; and " CSV_HEADER_NOT_UTF8);
+    return rc;
 }
 
 bool csv_header_has(const struct csv_header *h, const char *name)

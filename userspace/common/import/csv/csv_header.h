@@ -39,6 +39,10 @@ enum csv_words {
     CSV_NOTHING,      /* no field and no name: it has to be empty */
 };
 
+#define CSV_HEADER_NOT_UTF8                                                                        \
+    "its header is not UTF-8, so names beyond ASCII are not found: save the file as UTF-8, or "    \
+    "convert it (iconv -f GBK -t UTF-8, if that is its encoding)"
+
 struct csv_column {
     char *name; /* as the table has it */
     unsigned cell;

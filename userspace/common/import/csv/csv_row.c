@@ -6,6 +6,7 @@
 #include <assert.h>
 #include <ctype.h>
 #include <errno.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -14,6 +15,9 @@
 #include "base/format_rest.h"
 #include "base/utf8.h"
 #include "import/csv/csv_wide.h"
+
+#define DIGITS       "0123456789"
+#define ROWS_SAMPLED 256u
 
 int csv_row_init(struct csv_row *r, const struct input *in, char *error, size_t error_bytes_max)
 {
@@ -352,6 +356,41 @@ static bool is_skipped(const struct lines *l, const struct line *line)
            (l->in.is_skipped != NULL && l->in.is_skipped(l->in.skip_arg, line->text, line->bytes));
 }
 
+/* Returns the decimals of a number like 12 or -12.5, or UINT_MAX for any other cell. */
+static unsigned decimals_of(const char *text)
+{
+    const char *digits = text + (*text == '-'), *mark = digits + strspn(digits, DIGITS);
+    const size_t decimals = *mark == '.' || *mark == ',' ? strspn(mark + 1, DIGITS) : 0;
+
+    return mark > digits && mark[decimals + (decimals > 0)] == '\0' ? (unsigned)decimals : UINT_MAX;
+}
+
+static void sample_add(struct csv_row *r, const struct csv_cell *last)
+{
+    struct csv_sample *s = &r->sample;
+    const unsigned decimals = decimals_of(r->text + last->at);
+
+    if (r->later_rows == 0 || decimals == UINT_MAX)
+        s->decimals_min = decimals;
+    else if (s->decimals_min != UINT_MAX)
+        s->decimals_min = MIN(s->decimals_min, decimals);
+    s->has_padded_decimals |=
+        decimals > 1 && decimals != UINT_MAX && r->text[last->at + last->bytes - 1] == '0';
+    s->begins_with_word |= !isdigit((unsigned char)r->text[r->cell[0].at]);
+    s->first_bytes_max = MAX(s->first_bytes_max, r->cell[0].bytes);
+}
+
+/* A number with decimals has all digits before its point, so a small one is short, but not cut.
+ * Many programs also drop zeros at the end, and then write 5531.22 among numbers like 5478.2225. */
+static bool has_usual_decimals(const struct csv_row *r, const char *text, unsigned missing_min)
+{
+    const unsigned decimals = decimals_of(text);
+    const bool may_lack_zeros = !r->sample.has_padded_decimals && text[strlen(text) - 1] != '0';
+
+    return decimals > 0 && decimals != UINT_MAX &&
+           decimals + (may_lack_zeros ? MAX(missing_min, 3) : missing_min) > r->sample.decimals_min;
+}
+
 /* Many whole files lack their last line end, so only a row that is unlike all others counts as cut.
  * One character less is usual, as in the volume of a day that is not over. */
 static void cut_judge(struct csv_row *r, bool is_ended)
@@ -364,7 +403,10 @@ static void cut_judge(struct csv_row *r, bool is_ended)
     if (r->cells == 1 || r->line_number == r->first_line)
         return;
     r->seems_cut = !is_ended && !last->quoted && last->bytes + missing_min <= r->last_bytes_min &&
-                   strcmp(r->text + last->at, "0") != 0;
+                   strcmp(r->text + last->at, "0") != 0 &&
+                   !(is_number && has_usual_decimals(r, r->text + last->at, missing_min));
+    if (r->later_rows < ROWS_SAMPLED && is_ended)
+        sample_add(r, last);
     r->last_bytes_min = r->later_rows > 0 ? MIN(r->last_bytes_min, last->bytes) : last->bytes;
     r->later_rows++;
 }
@@ -387,6 +429,7 @@ static int line_read(struct csv_row *r)
     r->lines.record_bytes = line.bytes;
     r->next = r->next_of_first = line.next;
     r->line_count = 1;
+    r->is_unended = !line.ended;
     const bool has_quotes = memchr(line.text, '"', line.bytes) != NULL;
 
     if (has_quotes) {
@@ -423,6 +466,21 @@ int csv_row_read(struct csv_row *r)
     }
     csv_wide_give(r);
     return 1;
+}
+
+bool csv_row_may_be_begun(const struct csv_row *r)
+{
+    const char *text = r->lines.record;
+    const size_t bytes = r->lines.record_bytes, quotes = 2;
+
+    if (!r->is_unended || bytes == 0 || r->later_rows == 0)
+        return r->is_unended;
+    if (!r->sample.begins_with_word)
+        return isdigit((unsigned char)text[*text == '"' && bytes > 1]) &&
+               bytes <= r->sample.first_bytes_max + quotes;
+    /* A later symbol may be longer than those of the sample, but hardly twice as long. */
+    return memchr(text, r->separator, bytes) != NULL ||
+           bytes <= 2 * r->sample.first_bytes_max + quotes;
 }
 
 bool csv_row_first_only(struct csv_row *r)

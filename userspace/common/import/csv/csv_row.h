@@ -45,6 +45,13 @@ struct csv_row {
     bool seems_cut;    /* the row has no end of its line, and is shorter than those before it */
     uint64_t first_line, later_rows; /* the first row may be a header */
     unsigned last_bytes_min;         /* of the last cells of the later rows */
+    bool is_unended;                 /* the row has no end of its line */
+    struct csv_sample {              /* of the first of the later rows */
+        unsigned decimals_min;       /* of the last cells; UINT_MAX if one is no plain number */
+        bool has_padded_decimals;    /* one of these ends like 1.50 */
+        bool begins_with_word;       /* a first cell begins with another character than a digit */
+        unsigned first_bytes_max;
+    } sample;
     /* Whether the cells are those of a row. NULL: no line is looked at by itself. */
     bool (*is_row)(void *context);
     void *context;
@@ -76,6 +83,8 @@ void csv_row_back(struct csv_row *r);
 /* A row of several lines is none after all: if a line behind its first could be one, only the first
  * is given up. The cells are gone then, and true is returned. */
 bool csv_row_first_only(struct csv_row *r);
+/* Could the row be just the beginning of one, in an input that is cut off? */
+bool csv_row_may_be_begun(const struct csv_row *r);
 /* False: the next row is not there yet, and may take long. */
 bool csv_row_ready(struct csv_row *r);
 

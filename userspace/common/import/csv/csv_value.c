@@ -53,7 +53,7 @@ static int side_set(struct form *f, const struct csv_column *c, const struct for
                     const char *text, size_t bytes)
 {
     static const char *const buy[] = { "buy", "b", "bid", "buyer", NULL };
-    static const char *const sell[] = { "sell", "s", "ask", "a", "seller", NULL };
+    static const char *const sell[] = { TABLE_SALE_WORDS, NULL };
     static const char *const none[] = { "n", "none", "unknown", NULL };
     static const char *const yes[] = { "true", "t", "1", "yes", NULL };
     static const char *const no[] = { "false", "f", "0", "no", NULL };
@@ -219,6 +219,22 @@ static int units_set(struct csv_values *v, struct form *f, const struct form_fie
     return form_set(f, field, message, price, price_bytes);
 }
 
+/* Sets a number in its plain spelling. Brokers give the size of a sale a minus sign. */
+static int signed_set(struct csv_values *v, struct form *f, const struct form_field *field,
+                      void *message, const char *text, size_t bytes)
+{
+    struct text_decimal d;
+
+    if (bytes == 0 || *text != '-' || field->kind == FORM_SINT64 ||
+        f->event.which_detail != sluice_v1_Event_trade_tag || is_undefined(text, bytes) ||
+        text_decimal_round(text, bytes, TEXT_EXACT, &d) == -EINVAL || !strpbrk(text, "123456789"))
+        return form_set(f, field, message, text, bytes);
+    if (!v->options->signed_sizes)
+        return form_fail_value(f, field->name, "is negative" TABLE_SIGN_ADVICE);
+    v->is_sale = true;
+    return form_set(f, field, message, text + 1, bytes - 1);
+}
+
 static int styled_set(struct csv_values *v, struct form *f, const struct form_field *field,
                       void *message, const char *text, size_t bytes)
 {
@@ -236,7 +252,7 @@ static int styled_set(struct csv_values *v, struct form *f, const struct form_fi
         v->notices |= number_price_note(&v->numbers, text, bytes) ? CSV_NOTICE_32NDS : 0;
     return field->kind == FORM_SINT64 && v->options->price_decimals
                ? units_set(v, f, field, message, number, (size_t)n)
-               : form_set(f, field, message, number, (size_t)n);
+               : signed_set(v, f, field, message, number, (size_t)n);
 }
 
 /* A price or a size. */
@@ -256,7 +272,7 @@ static int number_set(struct csv_values *v, struct form *f, const struct form_fi
     if (!v->options->decimal_comma && point_check(v, f, text, bytes) < 0)
         return -EINVAL;
     if (!decimals && !v->options->decimal_comma)
-        return form_set(f, field, message, text, bytes);
+        return signed_set(v, f, field, message, text, bytes);
     if (bytes > NUMBER_BYTES_MAX)
         return form_fail(f, "\"%.*s\" is too long for a number", SHOWN(text, bytes));
     memcpy(number, text, bytes);
@@ -268,7 +284,7 @@ static int number_set(struct csv_values *v, struct form *f, const struct form_fi
             *comma = '.';
     }
     return decimals ? units_set(v, f, field, message, number, bytes)
-                    : form_set(f, field, message, number, bytes);
+                    : signed_set(v, f, field, message, number, bytes);
 }
 
 size_t csv_code_unwrap(const char **text, size_t bytes)
@@ -421,6 +437,7 @@ void csv_values_begin(struct csv_values *v)
 {
     v->local.date = v->options->date;
     v->notices = 0;
+    v->is_sale = false;
 }
 
 static int extra_take(struct form *f, const struct csv_column *c, const char *text, size_t bytes)

@@ -32,6 +32,7 @@ struct csv_values {
     bool is_export;
     bool guarded;     /* this row's texts lose the apostrophe of base/output/formula_guard.h */
     unsigned notices; /* of this row: enum csv_notice */
+    bool is_sale;     /* this row's size has lost its sign, by options.signed_sizes */
 };
 
 /* Before each row. */

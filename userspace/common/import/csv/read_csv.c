@@ -313,6 +313,27 @@ static int sizes_check(struct read_csv *r)
     return 0;
 }
 
+/* The sign of a trade's size gives the side, unless a column does. A purchase with a negative size
+ * may take back an earlier one. */
+static int sign_take(struct read_csv *r)
+{
+    sluice_v1_Event *e = &r->form->event;
+
+    if (e->which_detail != sluice_v1_Event_trade_tag || r->size[0] == NULL)
+        return 0;
+    if (r->side == NULL) {
+        e->detail.trade.aggressor = r->values.is_sale ? sluice_v1_Side_SELL : sluice_v1_Side_BUY;
+        return 0;
+    }
+    const char *side =
+        r->side->cell < r->row.cells ? r->row.text + r->row.cell[r->side->cell].at : "";
+
+    return !r->values.is_sale || table_side_is_sale(side)
+               ? 0
+               : csv_row_fail(&r->row, ": the size is negative, but the side \"%.40s\" is no sale",
+                              side);
+}
+
 /* --- events --------------------------------------------------------------------------------- */
 
 /* Sets what the options say for rows that do not say it. */
@@ -423,7 +444,7 @@ static int row_take(struct read_csv *r)
         return csv_row_fail(&r->row, ": %s", f->error);
     if (r->options.is_planned && !r->header.has_type && placeholders_take(r, &f->event))
         return 1;
-    if (sizes_check(r) < 0)
+    if (sizes_check(r) < 0 || (r->options.signed_sizes && sign_take(r) < 0))
         return -EINVAL;
     if (f->event.which_detail == sluice_v1_Event_bar_tag)
         vwap_mend(r, &f->event.detail.bar);
@@ -478,6 +499,7 @@ static void columns_find(struct read_csv *r)
         r->high_cell = strcmp(name, "high") == 0 ? c->cell : r->high_cell;
         r->time = c->event != NULL && strcmp(name, "timestamp_ns") == 0 ? c : r->time;
         r->symbol = strcmp(name, "symbol") == 0 ? c : r->symbol;
+        r->side = strcmp(name, "aggressor") == 0 ? c : r->side;
         r->size[0] = strcmp(name, "size") == 0 ? c : r->size[0];
         r->size[1] = strcmp(name, "bid_size") == 0 ? c : r->size[1];
         r->size[2] = strcmp(name, "ask_size") == 0 ? c : r->size[2];

@@ -56,8 +56,8 @@ struct read_csv {
     struct csv_column *volume; /* of bars; NULL: there is none */
     unsigned low_cell, high_cell;
     bool is_swapped; /* the last row had its volume in the column of the turnover */
-    /* The columns of the time, the symbol, and the sizes as in options.needs_size; or NULL. */
-    const struct csv_column *time, *symbol, *size[3];
+    /* The columns of the time, symbol and side, and of the sizes in options.needs_size; or NULL. */
+    const struct csv_column *time, *symbol, *side, *size[3];
     bool has_parts; /* options.part_column names one */
     /* Rows that were left out: by --only or as placeholders; as subtotals. The caller may reset
      * them. */

@@ -9,6 +9,7 @@
 #include <strings.h>
 
 #include "base/text.h"
+#include "import/event_form_private.h"
 
 static const char *map_add(struct table_options *o, const char *text)
 {
@@ -71,6 +72,13 @@ bool table_only_takes(const struct table_only *only, const char *value, size_t b
         if (*at == '\0')
             return false;
     }
+}
+
+bool table_side_is_sale(const char *side)
+{
+    const size_t bytes = blanks_drop(&side, strlen(side));
+
+    return form_is_one_of((const char *const[]){ TABLE_SALE_WORDS, NULL }, side, bytes);
 }
 
 static const char *bar_time_set(struct table_options *o, const char *text)
@@ -168,7 +176,7 @@ static const char *date_set(struct table_options *o, const char *text)
 bool table_option_is_flag(const char *name)
 {
     return strcmp(name, "decimal-comma") == 0 || strcmp(name, "row-ids") == 0 ||
-           strcmp(name, "take-last-row") == 0;
+           strcmp(name, "take-last-row") == 0 || strcmp(name, "signed-sizes") == 0;
 }
 
 const char *table_option_set(struct table_options *o, const char *name, const char *value)
@@ -180,6 +188,8 @@ const char *table_option_set(struct table_options *o, const char *name, const ch
         o->row_ids = true;
     else if (strcmp(name, "take-last-row") == 0)
         o->unended_last = true;
+    else if (strcmp(name, "signed-sizes") == 0)
+        o->signed_sizes = true;
     else if (strcmp(name, "map") == 0)
         return map_add(o, value);
     else if (strcmp(name, "add-to-symbol") == 0)

@@ -48,6 +48,9 @@ enum table_part {
 #define TABLE_MAKER_WORDS "maker", "m", "true"
 #define TABLE_TAKER_WORDS "taker", "t", "false"
 
+#define TABLE_SALE_WORDS  "sell", "s", "ask", "a", "seller"
+#define TABLE_SIGN_ADVICE "; --signed-sizes says that a negative size marks a sale"
+
 /* What becomes of columns that mean nothing here. */
 enum table_rest { TABLE_REST_REFUSE, TABLE_REST_SKIP, TABLE_REST_KEEP };
 
@@ -83,6 +86,7 @@ struct table_options {
     bool has_time_unit; /* the user has named form.time_unit */
     bool has_padded_counts; /* with that unit, 034200 counts from midnight despite its zero */
     bool decimal_comma;
+    bool signed_sizes; /* a trade with a negative size is a sale */
     bool row_ids;      /* rows without an id get one that is made of what they say */
     bool unended_last; /* from a pipe, too, the last row needs no end of its line */
     char separator;    /* 0: the header says it */
@@ -94,5 +98,7 @@ const char *table_option_set(struct table_options *o, const char *name, const ch
 bool table_option_is_flag(const char *name);
 /* Is the value among those of this --only? Letter case and blanks around it do not count. */
 bool table_only_takes(const struct table_only *only, const char *value, size_t bytes);
+/* Is it one of TABLE_SALE_WORDS, likewise? */
+bool table_side_is_sale(const char *side);
 
 #endif

@@ -332,7 +332,7 @@ static bool is_error(const char *at, const char *end)
     return is_word(at, end, words) || (end - at > 3 && memcmp(at, "###", 3) == 0);
 }
 
-bool layout_is_footer(const char *line, size_t bytes, char separator)
+bool layout_is_remark(const char *line, size_t bytes, char separator)
 {
     static const char *const words[] = { "sum", "average", "count", NULL };
     const char *const end = line + bytes, *at = text_begin(line, end, separator);
@@ -349,6 +349,51 @@ bool layout_is_footer(const char *line, size_t bytes, char separator)
     return cells - blank == 1 && !isdigit((unsigned char)*at) &&
            memchr(at, ' ', (size_t)(end - at)) != NULL &&
            memchr(at, separator == ',' ? ';' : ',', (size_t)(end - at)) == NULL;
+}
+
+/* A text in any script. Unlike in a row, a separator is followed by a blank and by more words. */
+static bool is_text(const char *line, size_t bytes, char separator)
+{
+    const char *end = line + bytes, *const begin = text_begin(line, end, separator);
+    size_t digits = 0, letters = 0;
+    bool has_separator = false;
+
+    while (end > begin && text_begin(end - 1, end, separator) == end)
+        end--;
+    for (const char *at = begin; at < end; at++) {
+        if (*at != '\0' && strchr(SEPARATORS, *at) != NULL) {
+            if (digits >= letters || at + 1 == end || at[1] != ' ')
+                return false;
+            has_separator = true;
+            digits = letters = 0;
+        }
+        digits += isdigit((uint8_t)*at) != 0;
+        letters += isalpha((uint8_t)*at) || (uint8_t)*at >= 0x80;
+    }
+    return letters > (has_separator || (begin < end && isdigit((uint8_t)*begin)) ? digits : 0);
+}
+
+bool layout_is_footer(const char *line, size_t bytes, char separator)
+{
+    return layout_is_remark(line, bytes, separator) || is_text(line, bytes, separator);
+}
+
+bool layout_is_closing_note(struct csv_row *row)
+{
+    struct lines *l = &row->lines;
+    struct line line;
+    int rc = 1;
+
+    if (!is_text(l->record, l->record_bytes, row->separator) || csv_row_may_be_begun(row))
+        return false;
+    for (size_t from = row->next, i = 0; rc > 0 && i < ROWS_MAX; i++, from = line.next) {
+        rc = lines_look(l, from, &line);
+        if (rc <= 0 || (!layout_is_blank(line.text, line.bytes, row->separator) &&
+                        !layout_is_footer(line.text, line.bytes, row->separator)))
+            break;
+    }
+    l->record = l->text + l->begin; /* it may have moved */
+    return rc == 0;
 }
 
 /* --- JSON ----------------------------------------------------------------------------------- */

@@ -64,7 +64,12 @@ size_t layout_record(const struct layout *l, size_t *at);
 bool layout_is_blank(const char *line, size_t bytes, char separator);
 /* Does the line sum up the rows above it, even if it could be read as an event? */
 bool layout_is_total(const char *line, size_t bytes, char separator);
-/* Is a line that is no event a total, or a note below the table? */
+/* Is a line that is no event a total, a comment or a sentence? These may stand between rows. */
+bool layout_is_remark(const char *line, size_t bytes, char separator);
+/* Is it that, or any other text that may be a note below the table? */
 bool layout_is_footer(const char *line, size_t bytes, char separator);
+/* Is the row that was read last such a text, which no row follows? Further up it may be a heading
+ * or a broken row. This waits for the following lines. */
+bool layout_is_closing_note(struct csv_row *row);
 
 #endif

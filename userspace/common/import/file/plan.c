@@ -571,6 +571,7 @@ static int plan_make(struct plan *p, struct layout *l, const struct table_option
     const bool are_times_settled = strlen(p->error) == error_bytes;
 
     plan_numbers_settle(p, l);
+    plan_signs_settle(p, l);
     plan_length_settle(p, l, are_times_settled);
     columns_note(p, given);
     shapes_limit(p);

@@ -100,6 +100,8 @@ bool plan_is_serial(const struct survey_column *c);
 /* plan_values.c: these set the options of times and numbers, or say why they cannot. */
 void plan_times_settle(struct plan *p);
 void plan_numbers_settle(struct plan *p, const struct layout *l);
+/* Sets options.signed_sizes if the first sales all have negative sizes. */
+void plan_signs_settle(struct plan *p, struct layout *l);
 
 /* plan_length.c: sets options.bar_length or says why it cannot, and sets the facts about bars. */
 void plan_length_settle(struct plan *p, struct layout *l, bool are_times_settled);

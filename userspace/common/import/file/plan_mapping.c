@@ -267,6 +267,31 @@ static void placeholders_print(FILE *out, const struct plan *p)
     }
 }
 
+/* As sign_take() in read_csv.c. A negative size that fits no case is refused. */
+static void signs_print(FILE *out, const struct plan *p)
+{
+    static const char *const spellings[][2] = { { "-*", "-{size}" }, { "(*)", "({size})" } };
+    static const char *const sales[] = { TABLE_SALE_WORDS };
+    const struct survey_column *size = plan_column(p, "size"), *side = plan_column(p, "aggressor");
+
+    for (size_t i = 0; size != NULL && i < sizeof spellings / sizeof *spellings; i++) {
+        fputs("  - when: { ", out);
+        if (side != NULL) {
+            path_print(out, p, side);
+            for (size_t k = 0; k < sizeof sales / sizeof *sales; k++)
+                key_print(out, k == 0 ? ": { like: [" : ", ", sales[k], "");
+            fputs("] }, ", out);
+        }
+        path_print(out, p, size);
+        key_print(out, ": { like: ", spellings[i][0], " } }\n    fields: { size: { from: ");
+        path_print(out, p, size);
+        key_print(out, ", extract: ", spellings[i][1], "");
+        if (p->round.on)
+            fprintf(out, ", round: %u", p->round.decimals);
+        fputs(side == NULL ? " }, aggressor: { value: sell } }\n" : " } }\n", out);
+    }
+}
+
 static void only_print(FILE *out, const struct plan *p, const struct table_only *only)
 {
     const int place = survey_find(&p->survey, only->column);
@@ -346,10 +371,14 @@ void plan_mapping_print(const struct plan *p, const struct layout *l, const char
         field_print(out, p, i, p->field[i], l->kind == LAYOUT_JSON);
     if (o->volume_column > 0)
         field_print(out, p, o->volume_column - 1, "volume", l->kind == LAYOUT_JSON);
+    if (o->signed_sizes && plan_column(p, "size") != NULL && plan_column(p, "aggressor") == NULL)
+        fputs("  aggressor: { value: buy }\n", out);
     fputs("cases:\n", out);
     if (is_saved)
         options_print(out, p);
     placeholders_print(out, p);
+    if (o->signed_sizes)
+        signs_print(out, p);
     action_print(out, p);
     fputs("rest: drop\n", out);
 }

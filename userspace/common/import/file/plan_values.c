@@ -195,6 +195,31 @@ void plan_numbers_settle(struct plan *p, const struct layout *l)
                   doubt->name);
 }
 
+/* Beside sales with positive sizes, a negative one rather takes a sale back. */
+void plan_signs_settle(struct plan *p, struct layout *l)
+{
+    const struct survey_column *size = plan_column(p, "size"), *side = plan_column(p, "aggressor");
+    char text[SURVEY_VALUE_BYTES];
+    unsigned negative = 0, positive = 0;
+    struct survey_walk w;
+
+    if (p->options.signed_sizes || size == NULL || side == NULL ||
+        (size->kinds & SURVEY_NOT_POSITIVE) == 0)
+        return;
+    for (survey_walk_init(&w, &p->survey, l); survey_walk_next(&w);) {
+        survey_walk_text(&w, side, text);
+        if (!table_side_is_sale(text))
+            continue;
+        survey_walk_text(&w, size, text);
+        const double value = number_roughly(p->options.numbers, text, strlen(text));
+
+        negative += value < 0;
+        positive += value > 0;
+    }
+    survey_walk_fini(&w);
+    p->options.signed_sizes = negative > 0 && positive == 0;
+}
+
 /* Only the mapping knows which columns are numbers, and "12,37" may be a list of conditions. So
  * with signs of both styles, the first number that shows one decides. A table that still has its
  * vendor's separator was not saved by a spreadsheet. */

@@ -151,6 +151,21 @@ static const struct json_node *cell_find(const struct mapper *x, const struct ma
                : &x->cell[0];
 }
 
+/* Does the mapping name a column that the header may have in another encoding? */
+static bool is_lost_by_encoding(const struct mapper *x, const struct csv_row *row,
+                                const struct mapping_path *p)
+{
+    bool is_ascii = true, is_utf8 = true;
+
+    if (x->cell_of[p->number] != &x->cell[0])
+        return false;
+    for (const char *at = p->text; *at != '\0'; at++)
+        is_ascii &= (uint8_t)*at < 0x80;
+    for (unsigned i = 0; !is_ascii && i < row->cells; i++)
+        is_utf8 &= utf8_valid(row->text + row->cell[i].at, row->cell[i].bytes);
+    return !is_utf8;
+}
+
 int mapper_header(struct mapper *x, const struct csv_row *row, struct mapping_fault *fault)
 {
     const struct mapping *m = x->mapping;
@@ -171,6 +186,11 @@ int mapper_header(struct mapper *x, const struct csv_row *row, struct mapping_fa
         x->cell_of[p->number] = p->base == BASE_FILE ? &x->file_part[p->slot] : cell_find(x, p);
         if (p->base == BASE_NUMBERED)
             numbered_find(x, p);
+        if (list == NULL && is_lost_by_encoding(x, row, p)) {
+            mapper_refuse(x, "", CSV_HEADER_NOT_UTF8);
+            *fault = x->fault;
+            return -EINVAL;
+        }
     }
     return list == NULL;
 }

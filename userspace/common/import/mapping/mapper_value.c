@@ -213,6 +213,14 @@ static int digits_refuse(const struct field_value *r)
     return mapper_misfit(r, why);
 }
 
+static bool lacks_signed_sizes(const struct field_value *r)
+{
+    const struct mapping_context *c = r->x->context;
+
+    return c != NULL && c->is_planned && !c->table->signed_sizes && r->f->member == SIZE &&
+           r->x->draft->event.type == sluice_v1_EventType_TRADE;
+}
+
 static int decimal_read(const struct field_value *r, struct decimal *ret)
 {
     const struct mapping_field *f = r->f;
@@ -248,7 +256,8 @@ static int decimal_read(const struct field_value *r, struct decimal *ret)
     if (d.scale < 0 || d.scale > (int)DECIMAL_SCALE_MAX || d.digits > INT64_MAX)
         return mapper_misfit(r, "is too large, or has more than 18 decimals");
     if (d.negative && d.digits != 0 && !is_price)
-        return mapper_misfit(r, "is negative");
+        return mapper_misfit(r, lacks_signed_sizes(r) ? "is negative" TABLE_SIGN_ADVICE
+                                                      : "is negative");
     *ret = (struct decimal){ d.digits, (uint8_t)d.scale, d.negative && d.digits != 0, false };
     r->x->draft->may_not_fit |= d.scale > 9 || d.digits > INT64_MAX / 1000000000;
     return 1;

@@ -178,12 +178,17 @@ bool send_events_skips(const struct send_events *e, int rc)
     return rc == -EINVAL && e->options->skip_bad && !e->form.ambiguous;
 }
 
-/* Counts a row that is no event if it is a total or a note. */
-static bool footer_take(struct send_events *e)
+/* Counts a row that is no event if it is a total or a note. rc is the reader's error. The reader of
+ * tables takes a sentence with several commas for the header of another table. */
+static bool footer_take(struct send_events *e, int rc)
 {
-    const struct lines *l = send_events_lines(e);
-    const bool is_footer = e->options->recognises && !e->is_json &&
-                           layout_is_footer(l->record, l->record_bytes, e->input.separator);
+    if (!e->options->recognises || e->is_json || (rc != -EINVAL && (rc != -EILSEQ || e->mapped)))
+        return false;
+    struct csv_row *row = e->mapped ? &e->mapped->rows.row : &e->csv.row;
+    const struct lines *l = &row->lines;
+    const bool is_footer =
+        (rc == -EINVAL && layout_is_remark(l->record, l->record_bytes, e->input.separator)) ||
+        layout_is_closing_note(row);
 
     e->footers += is_footer;
     return is_footer;
@@ -225,7 +230,7 @@ static int form_read(struct send_events *e, struct send_batch *batch)
                                  : e->csv.row_line_number;
         if (e->is_planned && !e->is_checked && send_doubts_follow(e, rc) < 0)
             return -EILSEQ;
-    } while (((rc > 0 || rc == -EINVAL) && e->place < from) || (rc == -EINVAL && footer_take(e)));
+    } while (((rc > 0 || rc == -EINVAL) && e->place < from) || (rc < 0 && footer_take(e, rc)));
     if (rc > 0 && last_row_is_cut(e))
         return text_refuse(e->error, sizeof e->error,
                            "line %ju: has no line end and stops short of all other rows, so the "

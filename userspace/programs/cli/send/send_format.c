@@ -24,7 +24,7 @@ bool send_options_fit_mappings(const struct send_options *o)
 
     return t->maps == 0 && t->symbol_parts == 0 && t->columns == NULL && t->type == NULL &&
            t->rest == TABLE_REST_REFUSE && t->price_decimals == 0 && !t->has_time_unit &&
-           !o->round.on && !o->text_ids && !o->base64_ids && !o->now &&
+           !t->signed_sizes && !o->round.on && !o->text_ids && !o->base64_ids && !o->now &&
            o->numbers == FORM_NUMBERS_UNSAID;
 }
 

@@ -100,6 +100,8 @@ static void plan_say(struct send_events *e)
         say(e, ", %s first", o->date_order == DATE_ORDER_DAY_FIRST ? "day" : "month");
     if (o->numbers.mark == ',')
         say(e, ", decimal commas");
+    if (o->signed_sizes)
+        say(e, ", sales with negative sizes");
     if (e->is_json && plan_column(p, "price") != NULL && plan_column(p, "size") == NULL)
         say(e, ", no member for the size, which is stored as 0");
     if (o->volume_column > 0)
@@ -329,6 +331,14 @@ static bool has_no_rows(struct send_events *e)
     return row != NULL && csv_row_read(row) > 0 && csv_row_read(row) == 0;
 }
 
+static bool is_header_utf8(struct layout *l)
+{
+    struct csv_row *row = layout_rows(l);
+
+    return row == NULL || csv_row_read(row) <= 0 ||
+           utf8_valid(row->lines.record, row->lines.record_bytes);
+}
+
 /* Do the first rows begin with times within a day, under the header of daily bars? */
 static bool is_intraday(struct send_events *e)
 {
@@ -341,6 +351,7 @@ static bool is_intraday(struct send_events *e)
         const char *time = row->text + row->cell[0].at, *colon = strchr(time, ':');
 
         if (colon != NULL && colon > time + 1 &&
+            !layout_is_footer(row->lines.record, row->lines.record_bytes, row->separator) &&
             (strncmp(colon - 1, "0:00", 4) != 0 || strchr("0 ", colon[-2]) == NULL))
             return true;
     }
@@ -437,8 +448,9 @@ static int table_recognise(struct send_events *e)
         return -EINVAL;
     e->is_planned = true;
     if (plan_settle(p, l) < 0)
-        return p->survey.records == 0 && plan_column(p, "timestamp") != NULL && has_no_rows(e)
-                   ? 0
+        return p->survey.records == 0 && plan_column(p, "timestamp") != NULL && has_no_rows(e) ? 0
+               : p->options.columns == NULL && !is_header_utf8(l)
+                   ? refuse(e, CSV_HEADER_NOT_UTF8 "; and %s", p->error)
                    : refuse(e, "%s", p->error);
     e->form.time_unit = p->unit;
     if (p->options.day_is_time && p->options.bar_length != NULL)
@@ -459,7 +471,7 @@ static bool is_own_json(struct send_events *e, size_t at)
     size_t bytes;
 
     survey_json(&e->plan->survey, l, at, o);
-    if (o->symbol_parts > 0 || o->onlys > 0 ||
+    if (o->symbol_parts > 0 || o->onlys > 0 || o->signed_sizes ||
         o->bar_time == TABLE_BAR_END) /* only a plan can do these */
         return false;
     for (const struct survey_column *c = s->column; c < s->column + s->columns; c++) {

@@ -43,6 +43,9 @@ const struct flag send_table_flags[] = {
     { "decimal-comma", NULL, FLAG_CALL_ALL(take), "read 187,50 as 187.50" },
     { "thousands", "CHAR", FLAG_CALL_ALL(take),
       "the thousands separator: \",\" for 1,234, \".\" for 1.234 or \"'\" for 1'234" },
+    { "signed-sizes", NULL, FLAG_CALL_ALL(take, .in_full = true),
+      "read a trade with the size -5 as a sale of 5. Without a column of\n"
+      "sides, the other trades are purchases" },
     { "bar-length", "LENGTH", FLAG_CALL_ALL(take),
       "of bars that have none: 1s, 5m, 1h, 1d, 1w, 1mo" },
     { "bar-time", "start|end", FLAG_CALL_ALL(take, .in_full = true),
