@@ -447,6 +447,27 @@ def test_two_rows_with_one_id_stop_the_load_of_all_files():
     expect_equal(count("one-id"), 0, "events")
 
 
+@pytest.mark.parametrize("name, header, row, options", [
+    ("own", "id," + HEADER, "7,1704205800000,A,{},5", []),
+    ("vendor", "exchange,symbol,timestamp,local_timestamp,id,side,price,amount\n",
+     "x,A,1704205800000000,1,7,buy,{},5", []),
+    ("bar", "id,Date,Ticker,Open,High,Low,Close,Volume\n", "7,2024-01-02,A,{0},32,31,{0},5", ["--bar-length", "1d"])])
+def test_a_row_that_is_repeated_with_other_zeros_is_a_duplicate(name, header, row, options):
+    short, padded = (row.format(price) + "\n" for price in ("31.55", "31.550"))
+    options = [*options, "--source", "zeros-" + name]
+    paths = [write(f"zeros-{name}{i}", header + text) for i, text in enumerate([short + padded, padded])]
+    for args, accepted, duplicates in (paths, 1, 2), (paths[1:], 0, 1), ([*paths, "--replace"], 0, 3):
+        summary, said = send(*args, *options)
+        assert (summary["accepted"], summary["duplicates"], "warning" in said) == (accepted, duplicates, False), said
+    assert count("zeros-" + name) == 1
+
+
+def test_bars_that_differ_only_in_their_zeros_do_not_hide_each_other():
+    path = write("same-bars", "Date,Ticker,Open,High,Low,Close,Volume,Note\n2024-01-02,A,31.55,32,31,32,5,a\n"
+                              "2024-01-02,A,31.550,32,31,32,5.0,a\n")
+    assert "warnings" not in send(path, "--source", "same-bars", "--bar-length", "1d")[0]
+
+
 def test_a_header_that_is_not_utf8_is_named_with_csv():
     path = write("gbk", "timestamp,symbol,价格\n2024-01-02T14:30:00Z,A,2\n".encode("gbk"))
     assert "header is not UTF-8" in run("--csv", path, "--map", "价格=price", "--type", "trade", code=4)[1]

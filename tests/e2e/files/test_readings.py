@@ -282,7 +282,13 @@ TABLE_CASES: dict[str, Case] = {
         f"x,{s},1709649000000000,1,7,buy,2,5" for s in "ABC")), "--only symbol=b,C", "symbol", ["B", "C"]),
     "row: an id twice": Case(trades("Time,id", *(f"{T[i]},{i % 7}" for i in range(8))), "--source s",
                              refusal="line 9: has the id of an earlier row"),
-    "row: a purchase with a negative size": Case(sides("BUY,5", "SELL,-3", "BUY,-5"), "", refusal="line 4: the size is"),
+    "row: a row twice, with other zeros": Case(
+        table("Time,id,Symbol,Price,Size", [f"{T[0]},1,A,31.55,3", f"{T[0]},1,A,31.550,3.00"]), "--source s", "size",
+        [3, 3]),
+    "row: an id twice, with another scale": Case(
+        table("Time,id,Symbol,Price,Size", [f"{T[0]},1,A,31.55,3", f"{T[0]},1,A,315.5,3"]), "--source s",
+        refusal="line 3: has the id of an earlier row"),
+    "row: a purchase with a negative size": Case(sides("BUY,5", "SELL,-3", "BUY,-5"), "", refusal="4: the size is"),
     "row: a row twice": Case(table("Time,id,Symbol,Price,Size", [f"{T[0]},1,A,2,3"] * 2), "--source s", "size", [3, 3]),
     "source: BitMEX": Case("timestamp,symbol,side,size,price,tickDirection,trdMatchID,grossValue\n"
                            f"{DAY}D09:30:00.5,ETHUSD,Buy,1,3,PlusTick,7,3", "", "source", ["bitmex"]),
@@ -357,7 +363,8 @@ def test_a_note_below_the_table_is_skipped_in_any_language(tmp_path: Path, note:
 
 @pytest.mark.parametrize("rest, is_good", [
     ("数据来源:示例数据有限公司", True), ("平安\n", True), ("平安", False), ("ABCDE", False), ("AAA,N/A,N/A,N/A\n", False),
-    (f"AAA, {T[1]}, x, 5\n", False), (f"AAA;{T[1]};2;5\n", False), ("17096\n", False), (f"平安\nAAA,{T[1]},2,5\n", False)])
+    (f"AAA, {T[1]}, x, 5\n", False), (f"AAA;{T[1]};2;5\n", False), ("17096\n", False),
+    (f"平安\nAAA,{T[1]},2,5\n", False)])
 def test_a_heading_or_a_broken_row_is_no_note(tmp_path: Path, rest: str, is_good: bool) -> None:
     (tmp_path / "file").write_text(f"Symbol,Time,Price,Size\n平安银行,{T[0]},2,5\n{rest}")
     done = dry_run(tmp_path, "")[0]

@@ -12,7 +12,10 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <xxhash.h>
 
+#include "base/decimal.h"
 #include "base/json/json_same.h"
 #include "base/protobuf/event_details.h"
 #include "base/protobuf/event_known.h"
@@ -456,4 +459,83 @@ enum event_likeness event_meaning_compare(const struct event_meaning *a,
                    envelopes_same(a->extra.envelope, b->extra.envelope)
                ? EVENT_SAME
                : EVENT_OTHER;
+}
+
+/* --- digests ------------------------------------------------------------------------------------
+ */
+
+/* Prices and sizes are summed up, each with a weight for its place. So one multiplication at the
+ * end brings them all to the same scale. */
+struct sums {
+    unsigned __int128 prices, sizes;
+    uint64_t rest;
+    struct scaled scaled;
+};
+
+/* The finalizer of SplitMix64. */
+static inline uint64_t mix(uint64_t n)
+{
+    n = (n ^ n >> 30) * 0xbf58476d1ce4e5b9u;
+    n = (n ^ n >> 27) * 0x94d049bb133111ebu;
+    return n ^ n >> 31;
+}
+
+static void sums_add(struct sums *s, const struct message *message, uint32_t parent, struct wire w)
+{
+    const uint8_t *data;
+    uint32_t number, bytes;
+    uint64_t n;
+    unsigned type;
+
+    while (wire_left(&w) > 0 && wire_tag(&w, &number, &type)) {
+        const enum kind kind = number < message->fields ? message->kind[number] : KIND_UNKNOWN;
+        const uint64_t weight = mix(path_of(parent, number, type));
+
+        if (type == WIRE_LENGTH ? !wire_bytes(&w, &data, &bytes) : !read_number(&w, type, &n))
+            return;
+        if (type == WIRE_LENGTH && kind == KIND_LEVELS) {
+            const uint32_t side = number == TAG(OrderBook, asks);
+
+            sums_add(s, &level_message, parent << 24 | side << 16 | s->scaled.levels[side]++,
+                     wire_init(data, bytes));
+        } else if (type == WIRE_LENGTH) {
+            s->rest += parent == 0 && number < DETAILS && detail_message[number].fields > 0
+                           ? event_meaning_detail_digest(number, data, bytes)
+                           : XXH3_64bits_withSeed(data, bytes, weight);
+        } else if (kind == KIND_PRICE) {
+            s->prices += (unsigned __int128)wire_unzigzag(n) * weight;
+        } else if (kind == KIND_SIZE) {
+            s->sizes += (unsigned __int128)n * weight;
+        } else if (kind == KIND_PRICE_SCALE) {
+            s->scaled.price_scale = n;
+        } else if (kind == KIND_SIZE_SCALE) {
+            s->scaled.size_scale = n;
+        } else {
+            s->rest += mix(n ^ weight);
+        }
+    }
+}
+
+static uint64_t sum_digest(unsigned __int128 sum, uint64_t scale)
+{
+    sum *= decimal_power(DECIMAL_SCALE_MAX - (unsigned)MIN(scale, DECIMAL_SCALE_MAX));
+    return mix((uint64_t)sum ^ mix((uint64_t)(sum >> 64)));
+}
+
+uint64_t event_meaning_detail_digest(uint32_t number, const void *detail, size_t bytes)
+{
+    struct sums s = { .rest = number };
+
+    assert(number < DETAILS && detail_message[number].fields > 0);
+    sums_add(&s, &detail_message[number], number, wire_init(detail, bytes));
+    return mix(s.rest) + sum_digest(s.prices, s.scaled.price_scale) +
+           sum_digest(s.sizes, s.scaled.size_scale);
+}
+
+uint64_t event_meaning_digest(const void *event, size_t bytes)
+{
+    struct sums s = { .rest = 0 };
+
+    sums_add(&s, &event_message, 0, wire_init(event, bytes));
+    return s.rest;
 }

@@ -65,4 +65,10 @@ enum event_likeness {
 enum event_likeness event_meaning_compare(const struct event_meaning *a,
                                           const struct event_meaning *b);
 
+/* A digest of an event that depends neither on the scales of its prices and sizes nor on the order
+ * of its fields. It needs no list, but takes `extra` and written defaults byte by byte. */
+uint64_t event_meaning_digest(const void *event, size_t bytes);
+/* The same for the contents of the event's field with this number, such as a bar. */
+uint64_t event_meaning_detail_digest(uint32_t number, const void *detail, size_t bytes);
+
 #endif

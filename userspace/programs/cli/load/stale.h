@@ -11,8 +11,14 @@
 #include "cli/load/leftovers.h"
 #include "cli/withdraw/ask.h"
 
-/* The low bits of a value in file_rows.contents. */
-enum { FILE_ROW_SHOWN = 1, FILE_ROW_MATCHED = 2, FILE_ROW_FLAGS = 3 };
+/* The low bits of a value in file_rows.contents: two flags, and a part of
+ * event_meaning_digest(), which tells a repeat in another spelling from a conflict. */
+enum {
+    FILE_ROW_SHOWN = 1,
+    FILE_ROW_MATCHED = 2,
+    FILE_ROW_MEANING = 0x3fffc,
+    FILE_ROW_FLAGS = 0x3ffff
+};
 
 /* All rows of the files. */
 struct file_rows {

@@ -17,6 +17,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "base/protobuf/event_meaning.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 #include "cli/common/cli.h"
@@ -103,12 +104,14 @@ int send_id_check(struct send_events *e, const void *event, size_t bytes)
         e->older_ids = e->own_ids;
         e->own_ids = (struct digest_map){ 0 };
     }
-    const struct row_digest d = row_digest_make(&f);
-    const uint64_t *older = digest_map_find(&e->older_ids, d.name);
-    uint64_t *contents = digest_map_add(&e->own_ids, d.name);
+    const uint64_t name =
+        XXH3_64bits_withSeed(f.id.at, f.id.n, XXH3_64bits(f.source.at, f.source.n));
+    const uint64_t values = event_meaning_digest(event, bytes); /* 31.550 is 31.55 */
+    const uint64_t *older = digest_map_find(&e->older_ids, name);
+    uint64_t *contents = digest_map_add(&e->own_ids, name);
 
-    *contents = *contents ?: older != NULL ? *older : d.contents;
-    return *contents == d.contents
+    *contents = *contents ?: older != NULL ? *older : values;
+    return *contents == values
                ? 0
                : text_refuse(e->error, sizeof e->error,
                              "line %ju: has the id of an earlier row, but other values",
@@ -199,7 +202,9 @@ static struct row row_make(const struct send_events *e, struct wire event, struc
     }
     row.open = (uint16_t)open_digits(bar);
     if (wire_left(&bar) > 0)
-        row.values = may_be_feed ? open_digits(bar) : (uint32_t)digest_add(0, bar);
+        row.values = may_be_feed ? open_digits(bar)
+                                 : (uint32_t)event_meaning_detail_digest(sluice_v1_Event_bar_tag,
+                                                                         bar.at, wire_left(&bar));
     return row;
 }
 

@@ -4,6 +4,7 @@
  */
 #include <sys/param.h>
 
+#include "base/protobuf/event_meaning.h"
 #include "cli/send/send_replace.h"
 
 void send_replace_compare_fini(struct send_replace *p)
@@ -48,13 +49,14 @@ static int row_add(struct send_run *r)
         return text_refuse(e->error, sizeof e->error, "line %ju: has no valid type, id or time",
                            (uintmax_t)e->place);
     const struct row_digest d = row_digest_make(&f);
+    const uint64_t meaning = event_meaning_digest(f.event.at, f.event.n) & FILE_ROW_MEANING;
     uint64_t *contents = digest_map_add(&p->rows.contents, d.name);
 
-    if (*contents != 0 && (*contents | FILE_ROW_FLAGS) != (d.contents | FILE_ROW_FLAGS))
+    if (*contents != 0 && (*contents & FILE_ROW_MEANING) != meaning)
         return text_refuse(e->error, sizeof e->error,
                            "line %ju: has the id of an earlier row, but other values",
                            (uintmax_t)e->place);
-    *contents |= d.contents & ~(uint64_t)FILE_ROW_FLAGS;
+    *contents = *contents ?: (d.contents & ~(uint64_t)FILE_ROW_FLAGS) | meaning;
     cover_add(&p->rows.cover, &f, e->members);
     (void)digest_map_add(&p->rows.variants, file_rows_variant(&f));
     p->found.id_bytes_max = MAX(p->found.id_bytes_max, f.id.n);
