@@ -150,6 +150,7 @@ CASES = [
     (pcap([mold(1, ITCH)]), "FILE --group 239.1.1.2:5000", "~--group", {"price": 2}),
     (blocks(ITCH), f"FILE {DAY} --group 239.1.1.1:5000", "~--group", {"price": 2}),
     (HEAD + f"{MS},A,2,-5", "FILE", "--signed-sizes", {"size": 5, "aggressor": "sell"}),
+    (HEAD + f"{MS},A,2,5", "FILE --market futures", "~--market"),
     # JSON.
     (TICK.replace(":2}", ":2.0000000000000000000001}"), "FILE", "--round 8"),
     (f'[[{MS},"A",2]]', "FILE", "--columns time,symbol,price"),
@@ -228,7 +229,7 @@ NO_ADVICE = [
     "--date names only one",
     "%s--group ", "has several feeds", "If that is another market",  # [test_exchange_multicast.py: two markets]
     "may be the event's or its message's",  # [test_schema_ingest.py]
-    "keeps them apart",  # [test_downloads.py]
+    "--market spot keeps",  # [test_downloads.py]
     "--custom-type: ", "--dry-run takes", "--format is for", "with --format, the mapping",
 ]
 sources = ("s%d" % n for n in itertools.count())

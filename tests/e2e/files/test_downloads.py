@@ -88,14 +88,15 @@ def test_placeholders_and_transfers_are_counted_and_are_no_trades():
     path = write("stream",
                  "\n".join(json.dumps({"e": "trade", "E": MS, "T": MS + i, "s": "HOLD", "t": i + 1, "p": p, "q": "1",
                                       "X": x, "m": False}) for i, (p, x) in enumerate(trades)))
-    summary, said = send(path)
-    assert (summary["accepted"], summary["filtered"]) == (2, 4) and "--source NAME keeps them apart" in said, said
-    assert pick(stored("--symbol", "HOLD", "--bars", "1m"), "low", "high", "volume") == [(D("4.1"), D("4.2"), 2)]
+    summary, said = send(path, "--market", "futures")
+    assert (summary["accepted"], summary["filtered"]) == (2, 4), said
+    assert pick(stored("--symbol", "HOLD_PERP", "--bars", "1m"), "low", "high", "volume") == [(D("4.1"), D("4.2"), 2)]
     summary = send(write("HOLDUSDT-trades-1.csv", f"1,0.0,0.0,0.0,{MS},true\n2,4.1,1,4.1,{MS},true"))[0]
     assert (summary["accepted"], summary["filtered"]) == (1, 1)
 
 
 KLINE = f"{MS},%s,3,1,2,5,{MS + 59999},10,4,1,2,0"
+SPOT_KLINE = (KLINE % "1.00000000").replace(",5,", ",5.00000000,")
 KLINES = ("open_time,open,high,low,close,volume,close_time,quote_volume,count,taker_buy_volume,"
           "taker_buy_quote_volume,ignore\n")
 
@@ -105,8 +106,8 @@ KLINES = ("open_time,open,high,low,close,volume,close_time,quote_volume,count,ta
      f"id,price,qty,quote_qty,time,is_buyer_maker\n7,3,1,3,{MS},true", "7095b02113ae90874b623a69"),
     ("BUSDT", "BUSDT-aggTrades-1.csv", f"7,2,1,8,9,{MS},True,True", None, f"7,3,1,8,9,{MS},true",
      "18116570c2c6c3b9fe0d06f4"),
-    ("CUSDT", "CUSDT-1m-2024-01.csv", KLINE % "1.00000000", None, KLINES + KLINE % "1.5", "d6b5e1c11d1c83108346f2f1"),
-    ("DUSDT", "DUSDT-1m-2024-01.csv", KLINE % "1", "futures/um/DUSDT-1m-2024-01.csv", KLINE % "1.5",
+    ("CUSDT", "CUSDT-1m-2024-01.csv", SPOT_KLINE, None, KLINES + KLINE % "1.5", "d6b5e1c11d1c83108346f2f1"),
+    ("DUSDT", "spot/DUSDT-1m-2024-01.csv", KLINE % "1", "futures/um/DUSDT-1m-2024-01.csv", KLINE % "1.5",
      "81534fa12de20786e4f747fe"),
     ("EUSDT", "EUSDT_2024-01-02.csv", f"id,timestamp,price,volume,side\n1,{MS},2,1,buy", "EUSDT2024-01-02.csv",
      "timestamp,symbol,side,size,price,tickDirection,trdMatchID,grossValue\n1704153600.5,EUSDT,Buy,1,3,PlusTick,a,3",
@@ -123,6 +124,54 @@ def test_the_rest_trades_of_futures_are_known_by_a_missing_member():
     trade = '[{"a":7,"p":"2","q":"1","f":8,"l":9,"T":%d,"m":true%s}]'
     for more, symbol in (',"M":true', "RUSDT"), ("", "RUSDT_PERP"):
         assert pick(shown(write("RUSDT-aggTrades-1.json", trade % (MS, more))), "symbol") == [symbol]
+
+
+def bybit_trades(*symbols):
+    return "timestamp,symbol,side,size,price,tickDirection,trdMatchID,grossValue" + "".join(
+        f"\n1704153600.5,{symbol},Buy,1,3,PlusTick,a,3" for symbol in symbols)
+
+
+def recorded(symbol, **more):
+    return json.dumps({"e": "trade", "E": MS, "T": MS, "s": symbol, "t": 1, "p": "1", "q": "1", "m": False} | more)
+
+
+BYBIT_STREAM = json.dumps({"topic": "publicTrade.SUSDT", "ts": MS, "data": [
+    {"T": MS, "s": "SUSDT", "S": "Buy", "v": "1", "p": "2", "L": "PlusTick", "i": "a"}]})
+
+
+@pytest.mark.parametrize("name, text, symbols", [
+    ("SUSD1-trades-1.csv", f"7,3,1,3,{MS},true", ["SUSD1_PERP"]),
+    ("SUSDT_240329-1m-2024-01.csv", KLINE % "1.5", ["SUSDT_240329"]),
+    ("SUSDT-1m-2024-01.csv", KLINES + KLINE % "1.00001234", ["SUSDT_PERP"]),
+    ("spot/futures/SUSDT-1m-2024-01.csv", KLINE % "1.00001234", ["SUSDT_PERP"]),
+    ("futures/SUSDT-1m-2024-01.csv", SPOT_KLINE, ["SUSDT"]),
+    ("SUSDT_T_DEPTH.csv", f"symbol,timestamp,side,update_type,price,qty\nSUSDT,{MS},b,snap,2,1", ["SUSDT_PERP"]),
+    ("bybit", bybit_trades("SUSD", "USDTBUSDT", "SUSDT-29MAR24"), ["SUSD", "USDTBUSDT_PERP", "SUSDT-29MAR24"]),
+    ("recorded", recorded("SUSDT", M=True), ["SUSDT"]), ("recorded", recorded("SUSD_PERP", X="MARKET"), ["SUSD_PERP"])])
+def test_a_file_that_shows_its_market_gets_the_symbols_of_the_collector(name, text, symbols):
+    assert pick(shown(write(name, text)), "symbol") == symbols
+
+
+@pytest.mark.parametrize("name, text", [
+    ("SUSDT-1m-2024-01.csv", KLINE % "1.5"), ("spot/SUSDT-1m-2024-01.csv", KLINES + KLINE % "1.5"),
+    ("recorded", recorded("SUSDT", X="MARKET")), ("recorded", recorded("SUSDT", e="aggTrade")),
+    ("recorded", BYBIT_STREAM)])
+def test_a_file_that_may_be_of_either_market_needs_the_option(name, text):
+    path = write(name, text)
+    said = send(path, "--skip-bad", code=4)[1]
+    assert "--market spot keeps" in said and "--market futures adds" in said and not stored("--symbol", "SUSDT"), said
+    (spot,), (future,) = (shown(path, "--market", market) for market in ("spot", "futures"))
+    assert (spot["symbol"], future) == ("SUSDT", spot | {"symbol": "SUSDT_PERP"})
+    assert pick(shown(path, "--source", "own") + shown(path, "--source", "own", "--market", "futures"), "symbol") == [
+        "SUSDT", "SUSDT_PERP"]
+
+
+def test_futures_that_were_loaded_as_spot_are_mended_by_a_replacement():
+    path = write("TUSDT-1m-2024-01.csv", KLINE % "1.5")
+    send(path, "--market", "spot")
+    assert "--replace" in send(path, "--market", "futures", code=4)[1]
+    send(path, "--market", "futures", "--replace")
+    assert pick(stored("--symbol", "TUSDT", "--symbol", "TUSDT_PERP"), "symbol") == ["TUSDT_PERP"]
 
 
 def test_futures_that_have_a_name_keep_it():

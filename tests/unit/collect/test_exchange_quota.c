@@ -168,6 +168,19 @@ static void the_time_left_of_a_gap_follows_the_pace_of_its_symbol(void **state)
     assert_int_equal(exchange_fill_expiring(busy, &range), UINT64_MAX);
 }
 
+static void only_futures_with_a_namesake_in_the_spot_market_get_the_suffix(void **state)
+{
+    struct exchange *x = feed_of("binance-futures", "trades", 1);
+
+    assert_int_equal(exchange_symbol_add(x, "BTCUSD1"), 0);
+    assert_int_equal(exchange_symbol_add(x, "BTCUSDT"), 0);
+    assert_int_equal(exchange_symbol_add(x, "BTCUSDT_240329"), 0);
+    assert_string_equal(x->symbol[0]->name, "BTCUSD1");
+    assert_string_equal(x->symbol[0]->suffix, "_PERP");
+    assert_string_equal(x->symbol[1]->suffix, "_PERP");
+    assert_string_equal(x->symbol[2]->suffix, "");
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, rig_open, feeds_close)
 
 int main(void)
@@ -178,6 +191,7 @@ int main(void)
         CASE(a_renewal_waits_for_quota_and_yields_to_new_symbols),
         CASE(a_faulty_connection_is_replaced_even_without_quota),
         CASE(the_time_left_of_a_gap_follows_the_pace_of_its_symbol),
+        CASE(only_futures_with_a_namesake_in_the_spot_market_get_the_suffix),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

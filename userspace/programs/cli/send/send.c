@@ -168,6 +168,10 @@ static const struct flag flags[] = {
       "like feed.yaml. Its events have the source NAME, unless the mapping or\n"
       "--source gives one" },
     { "list", "NAME", FLAG_TEXT(list), "the array to send, if a JSON object has several" },
+    { "market", "MARKET",
+      FLAG_CHOICE(market, "spot|futures", .min = SEND_SAID_SPOT, .in_full = true),
+      "spot or futures: the market of Binance's or Bybit's files. Perpetual\n"
+      "futures get the symbols of `sluice collect`, such as BTCUSDT_PERP" },
     { "group", "GROUPS",
       FLAG_CALL(choice, send_capture_groups_take, .takes = "up to 16 of ADDRESS:PORT",
                 .in_full = true),
@@ -346,6 +350,8 @@ static int files_take(struct send_options *o, const struct command_words *words)
         return cli_usage("--from-line is for one file");
     if (o->list && !o->recognises)
         return cli_usage("--list is for a file that is given without --json or --csv");
+    if (o->market != 0 && o->from != SEND_FROM_NONE)
+        return cli_usage("--market is for a file that is given without --json or --csv");
     o->from = o->from == SEND_FROM_NONE ? SEND_FROM_FILES : o->from;
     o->skip_bad |= o->rejects != NULL;
     return 0;

@@ -92,12 +92,14 @@ enum send_from {
 enum send_market {
     SEND_MARKET_PLAIN,
     SEND_MARKET_FUTURES,
-    SEND_MARKET_UNKNOWN,
-    SEND_MARKET_MARK, /* from here on: prices that the vendor computes, and nobody trades at */
+    SEND_MARKET_DOUBTFUL, /* an event whose symbol both markets have stops the load */
+    SEND_MARKET_MARK,     /* from here on: prices that the vendor computes, and nobody trades at */
     SEND_MARKET_INDEX,
     SEND_MARKET_PREMIUM,
     SEND_MARKET_REFERENCE, /* one of these three */
 };
+
+enum { SEND_SAID_SPOT = 1, SEND_SAID_FUTURES }; /* values of --market */
 
 #define SEND_FOREVER_S 1e9 /* retry_s of `--retry forever`, and the highest value of other times */
 
@@ -117,6 +119,7 @@ struct send_options {
     bool recognises; /* files were given without --json or --csv */
     bool dry_run, restart;
     const char *list, *rejects;
+    int market;                       /* 0: not said */
     struct capture_choice choice;     /* of --group */
     const char *format, *format_name; /* a mapping; the same, unless that is a file */
     struct generate_options generate;
@@ -207,6 +210,7 @@ struct send_events {
     char full_name[PATH_MAX + UNPACK_NAME_BYTES]; /* with all folders, which may name a symbol */
     bool is_open, is_json, is_planned;
     enum send_market market;
+    struct send_namesakes *namesakes; /* of send_futures.c, or NULL */
     /* Its ids leave out the volume or the symbol's suffix, which stored events may lack. So a
      * stored event with the same id and other contents is the same row. */
     bool keeps_old_ids;
@@ -326,13 +330,15 @@ int send_capture_open(struct send_events *e);
 int send_capture_next(struct send_events *e, uint8_t *to);
 
 /* --- send_futures.c --- */
-/* For a member that is recognised. */
-enum send_market send_market_find(const struct send_events *e);
+/* Sets e->market for a member that is recognised. Returns 0 or an error. */
+int send_market_find(struct send_events *e);
+/* Does the collector add a suffix to a future of this name, at the member's vendor? */
+bool send_market_has_namesake(struct send_events *e, const void *symbol, size_t bytes);
 /* What its symbols end with, or "". */
 const char *send_market_suffix(enum send_market market);
-/* Adds that to the symbol of a mapped event. Returns its new bytes. */
-size_t send_market_rename(enum send_market market, uint8_t *event, size_t bytes, size_t id_at,
-                          size_t id_bytes);
+/* Adds that to the symbol of the event that was mapped last, and to e->mapped_bytes. Returns 0, or
+ * as send_doubt(). */
+int send_market_rename(struct send_events *e, uint8_t *event, size_t id_at, size_t id_bytes);
 
 /* --- send_trades.c --- */
 /* Over TCP, for each mapped event, while it has the vendor's symbol. */
@@ -399,8 +405,6 @@ void send_word_print(FILE *out, const char *word);
 /* Uses the names of types from the server. Over UDP (t is NULL) there are none. Returns 0, or an
  * exit code after an error message on stderr. */
 int send_types_open(struct send_events *e, struct send_tcp *t);
-/* The end of a message that advises an option while the rows are being stored without it. */
-const char *send_advice_end(const struct send_events *e);
 /* Warns once a run about an id that looks like a UUID. */
 void send_uuid_say(struct send_events *e);
 /* Adds a doubt to e->error. Returns -EILSEQ, which stops a run in spite of --skip-bad. The next

@@ -41,6 +41,7 @@ void send_events_close(struct send_events *e)
     free(e->plan);
     free(e->range);
     free(e->hidden);
+    free(e->namesakes);
     digest_map_fini(&e->own_ids);
     digest_map_fini(&e->older_ids);
     zone_close(e->namesake_zone);
@@ -291,10 +292,11 @@ static int event_append(struct send_events *e, struct send_batch *batch)
         send_left_out_say(e);
         if (e->tcp != NULL && !e->only_reads)
             send_trades_note(e, batch->data + batch->bytes, e->mapped_bytes);
-        if (*send_market_suffix(e->market) != '\0')
-            e->mapped_bytes = send_market_rename(
-                e->market, batch->data + batch->bytes, e->mapped_bytes,
-                (size_t)((const uint8_t *)event.id - (batch->data + batch->bytes)), event.id_bytes);
+        if (e->market != SEND_MARKET_PLAIN &&
+            send_market_rename(e, batch->data + batch->bytes,
+                               (size_t)((const uint8_t *)event.id - (batch->data + batch->bytes)),
+                               event.id_bytes) < 0)
+            return -EILSEQ;
         batch->scaled[batch->n] = false;
         batch_took(batch, e->mapped_bytes, event.id, event.id_bytes);
         return 1;

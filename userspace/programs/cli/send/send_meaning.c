@@ -59,7 +59,8 @@ void send_word_print(FILE *out, const char *word)
     fputc('\'', out);
 }
 
-const char *send_advice_end(const struct send_events *e)
+/* The end of a message that advises an option while the rows are being stored without it. */
+static const char *send_advice_end(const struct send_events *e)
 {
     return e->options->dry_run ? ""
                                : ". This run stores the rows as they are: a load with other "

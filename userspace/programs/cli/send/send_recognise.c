@@ -711,18 +711,17 @@ int send_recognise(struct send_events *e)
             send_options_fit_mappings(o) ? ""
                                          : "; it says how types, columns, numbers and times are "
                                            "read, and the options for these do not apply");
-    e->market = rc > 0 ? send_market_find(e) : SEND_MARKET_PLAIN;
+    e->market = SEND_MARKET_PLAIN;
+    if (rc > 0 && send_market_find(e) < 0)
+        return -EINVAL;
     const char *suffix = send_market_suffix(e->market);
 
     if (e->market == SEND_MARKET_FUTURES)
-        say(e, "; futures, so %s is added to the symbol", suffix);
+        say(e, "; futures, so %s is added to a symbol that spot has, too", suffix);
     else if (e->market >= SEND_MARKET_MARK)
         say(e, "; mark, index or premium prices%s, so %s is added to the symbol",
             e->market == SEND_MARKET_REFERENCE ? " outside the folder that tells which" : "",
             suffix);
-    else if (e->market == SEND_MARKET_UNKNOWN)
-        say(e, "; if these are futures, --source NAME keeps them apart from spot%s",
-            send_advice_end(e));
     if (rc > 0 && send_is_bitmex(e))
         say(e, "; from BitMEX, so the source is bitmex");
     if (rc > 0)

@@ -94,6 +94,10 @@ uint64_t send_meaning_digest(const struct send_events *e, const char *source)
         digest = text_digest(t->only[i].values, text_digest(t->only[i].column, digest));
     if (t->bar_time == TABLE_BAR_END)
         digest = text_digest("end", digest);
+    if (o->market == SEND_SAID_FUTURES)
+        digest = text_digest("futures", digest);
+    else if (o->market == SEND_SAID_SPOT)
+        digest = text_digest("spot", digest);
     if (t->signed_sizes)
         digest = text_digest("signed", digest);
     return XXH3_64bits_withSeed(o->choice.group, o->choice.n * sizeof *o->choice.group, digest);

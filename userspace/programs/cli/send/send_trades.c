@@ -75,7 +75,7 @@ void send_trades_note(struct send_events *e, const void *event, size_t bytes)
     const struct trade_field symbol = f.event[sluice_v1_Event_symbol_tag];
     const uint64_t number = f.trade[sluice_v1_Trade_sequence_tag].n;
     const uint64_t ns = f.event[sluice_v1_Event_timestamp_ns_tag].n;
-    const char *ending = e->covers_futures && memchr(symbol.at, '_', symbol.n) == NULL
+    const char *ending = e->covers_futures && send_market_has_namesake(e, symbol.at, symbol.n)
                              ? KNOWN_PERPETUAL "/trades"
                              : "/trades";
     struct feed_range *r = e->ranges > 0 ? &e->range[e->ranges - 1] : NULL;

@@ -8,6 +8,7 @@
 #include <fnmatch.h>
 
 #include "base/file.h"
+#include "collect/exchange/exchange_suffix.h"
 #include "config/quantity.h"
 #include "deliver/target/hosts.h"
 #include "import/mapping/mapping_set.h"
@@ -167,6 +168,24 @@ static int file_parse(struct exchange *x, const struct origin *feed, const char 
     if (yaml_parse_lines(&x->doc, from, text, (size_t)n, feed->error) < 0)
         return -EINVAL;
     return x->doc.nodes > 0 ? 0 : REFUSE(feed, feed->root, "%s is empty", from);
+}
+
+int exchange_ready_suffix_for(const char *exchange, char ret[EXCHANGE_SUFFIX_FOR_BYTES])
+{
+    const char *at = exchange_files;
+    char error[YAML_ERROR_BYTES];
+    struct yaml_doc doc;
+
+    while (*at != '\0' && strcmp(at, exchange) != 0)
+        at = mapping_list_next(at);
+    assert(*at != '\0');
+    const char *text = at + strlen(at) + 1;
+    const int e = yaml_parse_lines(&doc, exchange, text, strlen(text), error);
+
+    if (e == 0)
+        snprintf(ret, EXCHANGE_SUFFIX_FOR_BYTES, "%s", yaml_child(doc.node, "suffix_for")->text);
+    yaml_fini(&doc);
+    return e < 0 ? -ENOMEM : 0;
 }
 
 static int url_check(const struct origin *feed, const char *url, const char *scheme)

@@ -5,7 +5,8 @@
 #include "collect/exchange/exchange.h"
 
 #include <ctype.h>
-#include <fnmatch.h>
+
+#include "collect/exchange/exchange_suffix.h"
 
 #define POINTER_BYTES sizeof(struct exchange_symbol *)
 
@@ -95,7 +96,8 @@ static int symbol_name(const struct exchange *x, struct exchange_symbol *symbol,
 
     for (size_t i = 0; name[i] != '\0' && i < sizeof symbol->name - 1; i++)
         symbol->name[i] = x->keys.upper ? (char)toupper((uint8_t)name[i]) : name[i];
-    symbol->suffix = fnmatch(x->keys.suffix_for, symbol->name, 0) == 0 ? x->keys.suffix : "";
+    symbol->suffix =
+        exchange_suffix_applies(x->keys.suffix_for, symbol->name) ? x->keys.suffix : "";
     if (*name == '\0' || strpbrk(name, "\"\\\t\r\n ,") != NULL)
         return -EINVAL;
     for (const struct exchange_channel *c = x->channel; c < x->channel + CHANNELS; c++)

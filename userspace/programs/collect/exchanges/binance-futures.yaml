@@ -4,7 +4,7 @@ url: wss://fstream.binance.com/public/stream
 format: binance-stream
 upper: true
 suffix: _PERP
-suffix_for: "*[!0-9]" # the others end with their date
+suffix_for: "!*_*" # a future with a date, like BTCUSDT_240329, has no namesake in the spot market
 subscribe: '{"method":"SUBSCRIBE","params":[{topics}],"id":1}'
 unsubscribe: '{"method":"UNSUBSCRIBE","params":[{topics}],"id":1}'
 topics_max: 50
