@@ -36,6 +36,7 @@ of every event). No event in them expires, and they have no certificates, so the
     homes          a node that knows where its directory lay, with its bucket and its table
     grants         three nodes, of which the last has a token in its file that the first has removed
     unfinished     a flow with more unfinished executions than the offsets of its lanes can list
+    scores         a node with the indexes and risk scores of live trades and a backfill, none of them packed
     bodies         a node with a schema, and a pack whose stripe has the fields of its bodies
     schemas        a schema and a deleted one in a checkpoint, and a change after it
     dismissed      a dismissed gap in a checkpoint, and another one after it
@@ -92,7 +93,8 @@ import sluice
 from kept_node import (KeptCluster, acknowledge, answers_of, dedupe_versions, events_of, feed_member, gaps_of,
                        kept_node, market_of, restart_feed_in_outage, saved_answers_of, send_numbered, shares_of,
                        with_bucket)
-from sluice_node import BIN, ROOT, WORK, Node, batch_bytes, ev, expect, expect_equal, stored, trade, wait_until
+from sluice_node import (BIN, ROOT, WORK, Node, batch_bytes, client_frame, ev, expect, expect_equal, stored, trade,
+                         wait_until, wire)
 from wrong_clock import wrong_clock
 
 NOT_KEPT = {"admin.sock", "stderr", "LOCK"}
@@ -956,6 +958,25 @@ def schemas(target: str) -> None:
     pack("schemas", home, expected, target)
 
 
+def scores(target: str) -> None:
+    home = os.path.join(WORK, "scores")
+    with kept_node(home, 1, {"node.id": 1, "log.pack_after_s": 86400, "log.pack_padded_after_s": 86400}) as node:
+        keep_events(node)
+        with node.stream(hello=False) as s:
+            s.send(client_frame(1, wire.Hello(protocol=1, history=True).SerializeToString()))
+            s.next()
+            for n in range(500):
+                is_old = n % 100 >= 90
+                e = ev.Event(type=ev.TRADE, source="scored", id=b"%d" % n, symbol="ZZT",
+                             timestamp_ns=1709650800 * 10**9 + n if is_old else time.time_ns(),
+                             trade=ev.Trade(price=(5000 if is_old else 10000) + n * 7 % 11, price_scale=2, size=100))
+                expect_equal(s.batch([e.SerializeToString()]).accepted, 1, "accepted")
+        fill_until_checkpoint(node)
+        node.cli("wait", "--for", "indexed")
+        expected = {**contents(node), "answers": answers_of(node)}
+    pack("scores", home, expected, target)
+
+
 def bodies(target: str) -> None:
     home = os.path.join(WORK, "bodies")
     with kept_node(home, 1, {"node.id": 1, "log.pack_after_s": 0, "log.segment_age_s_max": 1}) as node:
@@ -1141,7 +1162,7 @@ def make(target: str, *parts: str) -> None:
                   audit, editions, saved, claims, three, regions, packed_regions, secret_regions, commands,
                   schema_regions, cluster_commands, requests, streams, wide, homes, grants, unfinished, withdrawn,
                   narrow, groups, skips, rollbacks, fixed, long_list, spilled, reopened, reopened_stream, heartbeats,
-                  joining, paused, protocol, dismissed, settled, loads, schemas, bodies, stripes, configuration):
+                  joining, paused, protocol, dismissed, settled, loads, schemas, bodies, stripes, configuration, scores):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions, schema_regions)):
             write(target)
 

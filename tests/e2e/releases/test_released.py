@@ -436,6 +436,29 @@ def test_schemas(commit: str, has_checkpoint: bool) -> None:
     assert node.json("schema", "set", "deleted", schema_rig.Proto().descriptors, "Leg")["revision"] == 3
 
 
+@released("scores.tar.xz")
+@pytest.mark.parametrize("has_bucket", (False, True))
+def test_scores(commit: str, has_bucket: bool) -> None:
+    """indexed risk scores stay in packs, in the table, and in a node that is restored from the bucket or a backup"""
+    home, expected = unpacked(commit, "scores")
+    copy = os.path.join(home, "copy")
+    os.mkdir(copy)
+    more = {"archive.url": copy, "archive.delay_s_max": 1, "table.url": home + "/lake", "table.delay_s_max": 1}
+    with kept_node(home, 1, {"node.id": 1, "log.pack_after_s": 0, **(more if has_bucket else {})}) as node:
+        node.cli("cluster", "upgrade", "finish")
+        wait_until(lambda: not list(pathlib.Path(node.data).glob("log/*.idx")), "all indexed segments are packed")
+        assert answers_of(node) == expected["answers"] and max(expected["answers"]["risk"].values()) > 50
+        if has_bucket:
+            table_rig.expect_table(node, expected["events"])
+            reached(node, "archived")
+        else:
+            node.cli("backup", copy)
+    shutil.rmtree(node.data)
+    node.cli("restore", "--from", copy, "--to", node.data, "--verify")
+    with kept_node(home, 1, {"node.id": 1}) as node:
+        assert answers_of(node) == expected["answers"]
+
+
 @released("bodies.tar.xz")
 def test_bodies(commit: str) -> None:
     """a stripe with the fields of bodies gives back its events, and a scan finds them by a field"""

@@ -13,14 +13,16 @@
 #include "query/index/summary.h"
 #include "store/dedupe/fingerprints.h"
 
+/* The scores are those of `old`, unless that is NULL. */
 static int make_within_budget(int dir, const struct sealed_segment *s, struct index_maker *m,
-                              void **ret_image, size_t *ret_bytes)
+                              const struct index *old, void **ret_image, size_t *ret_bytes)
 {
     struct reservation memory;
     int e;
 
     budget_take(&memory, BUDGET_INDEX, budget_index_bytes(), NULL);
-    e = index_make(dir, s, m, ret_image, ret_bytes);
+    e = old != NULL ? index_make_keeping_scores(dir, s, old, ret_image, ret_bytes)
+                    : index_make(dir, s, m, ret_image, ret_bytes);
     budget_release(&memory);
     return e == BUDGET_SHORT ? -ENOMEM : e; /* the writers of packs report strerror() */
 }
@@ -40,7 +42,7 @@ static int write_summary(struct pack_writer *w, int dir, const struct sealed_seg
 
     if (e == -ENOENT)
         return summary_write(w, x);
-    e = e ?: make_within_budget(dir, s, &maker, &image, &bytes);
+    e = e ?: make_within_budget(dir, s, &maker, NULL, &image, &bytes);
     index_maker_rest(&maker);
     e = e ?: index_take(&renewed, image, bytes);
     e = e ?: summary_write(w, renewed);
@@ -48,8 +50,22 @@ static int write_summary(struct pack_writer *w, int dir, const struct sealed_seg
     return e;
 }
 
-/* A summary is never renewed, so an index with the scores of version 2 is of no use, and neither is
- * one whose bars ignore `sequence`, or whose kinds lack their traits. */
+/* A summary is never renewed, so it cannot have bars that ignore `sequence`, or kinds without their
+ * traits. But readers have seen the scores of such an index, and new ones may differ. */
+static int from_old_index(struct pack_writer *w, int dir, const struct sealed_segment *s,
+                          const struct index *old)
+{
+    struct index *x = NULL;
+    void *image = NULL;
+    size_t bytes = 0;
+    int e = make_within_budget(dir, s, NULL, old, &image, &bytes);
+
+    e = e ?: index_take(&x, image, bytes) ?: write_summary(w, dir, s, x);
+    index_close(x);
+    return e;
+}
+
+/* An index of version 2 is of no use, because it has 0 for an unknown score. */
 static int from_file(struct pack_writer *w, int dir, const struct sealed_segment *s)
 {
     struct index *x;
@@ -57,7 +73,10 @@ static int from_file(struct pack_writer *w, int dir, const struct sealed_segment
 
     if (e < 0)
         return e;
-    e = x->header.version >= 5 && index_has_traits(x) ? write_summary(w, dir, s, x) : -ENOENT;
+    if (x->header.version >= 5 && index_has_traits(x))
+        e = write_summary(w, dir, s, x);
+    else
+        e = x->header.version > 2 ? from_old_index(w, dir, s, x) : -ENOENT;
     index_close(x);
     return e;
 }
@@ -67,7 +86,7 @@ static int from_segment(struct pack_writer *w, int dir, const struct sealed_segm
     struct index *x;
     size_t bytes;
     void *image;
-    int e = make_within_budget(dir, s, NULL, &image, &bytes);
+    int e = make_within_budget(dir, s, NULL, NULL, &image, &bytes);
 
     if (e < 0)
         return e;

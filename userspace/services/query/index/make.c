@@ -124,6 +124,59 @@ int index_make(int dir, const struct sealed_segment *s, struct index_maker *m, v
     return e;
 }
 
+static int add_scored_records(struct index_build *b, struct sealed_walk *w, const struct index *old)
+{
+    struct index_cache rows, pages;
+    uint8_t scores[BLOCK_EVENTS_MAX];
+    struct log_record record;
+    const void *payload;
+    uint64_t offset;
+    int e;
+
+    rows.number = pages.number = 0;
+    while ((e = sealed_walk_next(w, &record, &payload, &offset)) == 1) {
+        const uint32_t events =
+            record.type == LOG_EVENTS ? ((const struct block_header *)payload)->events : 0;
+        struct index_record row;
+
+        job_pause_point();
+        e = index_get_record_next(old, &rows, (uint32_t)(record.index - old->header.first), &row);
+        if (e == 0 && (row.events != events || events > BLOCK_EVENTS_MAX))
+            e = -EILSEQ;
+        e = e ?: index_get_scores(old, &pages, row.first_event, events, scores)
+                     ?: index_build_add(b, &record, payload, offset, scores);
+        if (e < 0)
+            return e == -EBADMSG ? -EILSEQ : e;
+    }
+    return e;
+}
+
+int index_make_keeping_scores(int dir, const struct sealed_segment *s, const struct index *old,
+                              void **ret_image, size_t *ret_bytes)
+{
+    struct index_build *b = NULL;
+    struct sealed_walk w;
+    uint8_t *state = NULL;
+    size_t state_bytes = 0;
+    int e = sealed_walk_open(&w, dir, s, false) ?: index_build_open(&b, s->epoch, s->first);
+
+    if (e == 0) {
+        index_build_expect(b, w.segment_bytes);
+        index_build_drop_copies(b);
+        e = add_scored_records(b, &w, old);
+    }
+    if (e == 0 && memcmp(w.digest, old->header.digest, SHA256_BYTES) != 0)
+        e = -EILSEQ;
+    if (e == 0 && (e = index_get_state(old, &state, &state_bytes)) == -ENOENT)
+        e = 0;
+    e = e ?: index_build_state(b, old->header.risk_origin, state, state_bytes)
+                 ?: index_build_end(b, w.digest, ret_image, ret_bytes);
+    free(state);
+    index_build_close(b);
+    sealed_walk_close(&w);
+    return e;
+}
+
 /* Gives the file the owner of the segment, because another user than the daemon's may be making
  * it. */
 static void take_owner(int dir, const struct sealed_segment *s, int file)

@@ -30,6 +30,11 @@ void index_maker_rest(struct index_maker *m); /* frees both */
 int index_make(int dir, const struct sealed_segment *s, struct index_maker *m, void **ret_image,
                size_t *ret_bytes);
 
+/* The same, but it keeps the risk scores of `old`, an earlier index of the segment, with their
+ * origin and state. */
+int index_make_keeping_scores(int dir, const struct sealed_segment *s, const struct index *old,
+                              void **ret_image, size_t *ret_bytes);
+
 /* Makes the file, and replaces an old one. */
 int index_save(int dir, const struct sealed_segment *s, struct index_maker *m);
 
