@@ -2,6 +2,7 @@
 import asyncio
 import contextlib
 import gzip
+import hashlib
 import itertools
 import json
 import os
@@ -11,7 +12,7 @@ import time
 import urllib.parse
 import urllib.request
 import warnings
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -149,6 +150,44 @@ def test_a_tail_follows_a_change_of_the_schema() -> None:
         register("ord", "int64 qty = 1; string desk = 2;")
         stored(node.port, [event(number, number_field(1, 2 ** 40) + field(2, b"d"), "wide", "widened")])
         shows(printed, '{"qty":%d,"desk":"d"}' % 2 ** 40)
+
+
+def test_exports_keep_their_shape_while_schemas_change() -> None:
+    """each is far longer than the buffers on its way, and is read to its end only after the changes"""
+    numbers = register("changed", "string note = 1;"), 115, register("deleted", "string note = 1;")
+    node.set("type.untyped", "115")
+    for at in range(0, 3000, 10):
+        stored(node.port, [event(numbers[n % 3], field(1, os.urandom(3000).hex().encode()), "e%d" % n, "shapes")
+                           for n in range(at, at + 10)])
+    chosen = "type,schemaError,bodyBase64"
+    commands = [("query", "--json"), ("query", "--format", "csv"), ("query", "--shape", "envelope"),
+                ("query", "--format", "arrow", "--columns", chosen), ("query", "--json", "--columns", chosen),
+                ("replay", "--from", "1h ago", "--target", "stdout")]
+    url = "http://127.0.0.1:%d/events?source=shapes&limit=0&format=" % HTTP_PORT
+
+    def read_all(meanwhile: Callable[[], None]) -> list[str]:
+        with contextlib.ExitStack() as stack:
+            streams: list[Any] = [stack.enter_context(subprocess.Popen(
+                [os.path.join(BIN, "sluice"), *words, "--source", "shapes", "--socket", node.socket],
+                stdout=subprocess.PIPE)).stdout for words in commands]
+            streams += [stack.enter_context(urllib.request.urlopen(url + form, timeout=WAIT_S))
+                        for form in ("ndjson", "csv")]
+            beginnings = [stream.read(100_000) for stream in streams]
+            meanwhile()
+            exports = [beginning + stream.read() for beginning, stream in zip(beginnings, streams)]
+        assert all(len(text) > 3000 * 6000 for text in exports)
+        return [hashlib.sha256(text).hexdigest() for text in exports]
+
+    def change() -> None:
+        register("changed", "string remark = 1; int32 qty = 2;")
+        node.set("type.untyped", "")
+        node.set("type.renamed", "115")
+        register("renamed", "int32 qty = 1;")
+        node.cli("schema", "delete", "deleted", "--yes")
+
+    before = read_all(lambda: None)
+    assert read_all(change) == before
+    assert [row["type"] for row in lines(node, "query", "--source", "shapes", "--limit", "2")] == ["changed", "renamed"]
 
 
 def test_a_dead_letter_names_the_field_that_does_not_fit() -> None:

@@ -144,8 +144,23 @@ def test_replay_of_a_folder() -> None:
             assert types(there) == [("g", "back"), ("n", "news")]
 
 
+def test_a_folder_names_a_type_as_its_node_does() -> None:
+    """in every format, in a pattern and in a replay, also if the type has no schema"""
+    where = "--where", '{"type": ["news"]}'
+    commands = [("query",), ("query", "--json"), ("query", "--json", *where), ("query", "--shape", "envelope"),
+                ("query", "--format", "csv", "--columns", "type,id"), ("query", "--format", "arrow"),
+                ("query", "--format", "parquet"), ("replay", "--from", "1h ago", "--target", "stdout")]
+    with Node("named") as node:
+        node.set("type.news", "70")
+        node.set("envelope.region", "moon-1")
+        stored(node.port, [event(70, BODY, "n")])
+        at_node = [node.cli(*words).stdout for words in commands]
+    assert all(b"news" in text.lower() for text in at_node) and b"moon-1" in at_node[3]
+    assert [node.cli(*words, "--dir", node.data).stdout for words in commands] == at_node
+
+
 def variant(fields: str, message: str = "m") -> Proto:
-    return Proto('syntax = "proto3"; message %s { %s }' % (message, fields))
+    return Proto('syntax = "proto%d"; message %s { %s }' % (2 if "default" in fields else 3, message, fields))
 
 
 def test_what_a_schema_would_misread() -> None:

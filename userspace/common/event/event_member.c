@@ -324,6 +324,8 @@ static struct value type(struct event_view *v, uint64_t number)
                                                  : word(EXTRA_OTHER_NAME);
     if (v->type_name != NULL && number <= UINT32_MAX)
         own = v->type_name((unsigned)number);
+    if (v->reading != NULL && number >= SETTINGS_CUSTOM_MIN && number < SETTINGS_TYPES)
+        own = event_reading_name(v->reading, (uint8_t)number, own);
     const struct schema *s = own == NULL ? schemas_of_type(number) : NULL;
 
     if (own != NULL || s != NULL)

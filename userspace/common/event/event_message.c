@@ -4,6 +4,8 @@
  */
 #include "event/event_message.h"
 
+#include <stdio.h>
+
 #include "event/event_private.h"
 #include "proto/event.pb.h"
 
@@ -18,9 +20,35 @@ static uint64_t type_of(const struct event_view *v)
     return v->detail == sluice_v1_Event_custom_tag ? v->top[sluice_v1_Event_type_tag].number : 0;
 }
 
+const struct schemas *event_reading_schemas(struct event_reading *r)
+{
+    if (r->schemas == NULL)
+        r->schemas = schemas_now();
+    return r->schemas;
+}
+
+const char *event_reading_name(struct event_reading *r, uint8_t type, const char *name_now)
+{
+    assert(type >= SETTINGS_CUSTOM_MIN && type < SETTINGS_TYPES);
+    if (!r->has_name[type]) {
+        const struct schema *s = event_reading_schemas(r)->of[type];
+
+        if (s != NULL || name_now != NULL)
+            snprintf(r->name[type], sizeof r->name[type], "%s", s ? schema_name(s) : name_now);
+        else
+            snprintf(r->name[type], sizeof r->name[type], "%u", type);
+        r->has_name[type] = true;
+    }
+    return r->name[type];
+}
+
 const struct schema *event_schema(const struct event_view *v)
 {
-    return schemas_of_type(type_of(v));
+    const uint64_t type = type_of(v);
+
+    if (type < SETTINGS_CUSTOM_MIN || type >= SETTINGS_TYPES)
+        return NULL;
+    return (v->reading != NULL ? event_reading_schemas(v->reading) : schemas_now())->of[type];
 }
 
 /* A Custom without a body has a message with all its defaults. */

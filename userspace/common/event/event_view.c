@@ -135,6 +135,7 @@ int event_view_init(struct event_view *v, const void *event, size_t event_bytes,
     v->times_in_ms = v->has_skipped = v->has_misfit = false;
     v->checked_by = v->split_by = NULL;
     v->type_name = type_name;
+    v->reading = NULL;
     if (!message_read(v->top, EVENT_TOP_FIELDS, event, event_bytes, &v->has_skipped))
         return -EBADMSG;
     if (enrichment_bytes > 0 &&

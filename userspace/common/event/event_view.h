@@ -31,6 +31,8 @@ struct event_field {
 /* A detail may have each number whose tag is one byte. */
 enum { EVENT_TOP_FIELDS = 16, EVENT_DETAIL_FIELDS = 16, EVENT_ENRICHMENT_FIELDS = 9 };
 
+struct event_reading;
+
 struct event_view {
     const uint8_t *event;
     uint32_t event_bytes;
@@ -44,6 +46,7 @@ struct event_view {
     struct event_field in[EVENT_DETAIL_FIELDS];     /* of the detail */
     struct event_field by[EVENT_ENRICHMENT_FIELDS]; /* of the enrichment */
     struct event_extra extra;
+    struct event_reading *reading; /* NULL: the schemas and names that are in force count */
     /* For event_message.h. `whole` and `cell` are set if their schema is not NULL. */
     bool has_misfit; /* a field was wanted that does not fit its schema */
     const struct schema *checked_by, *split_by;

@@ -355,6 +355,7 @@ int rows_event(struct rows *r, const void *event, size_t event_bytes, const void
         e = event_view_init(&views[1], quote, quote_bytes, NULL, 0, NULL);
     if (e < 0)
         return e;
+    views[0].reading = r->columns.reading;
     views[0].times_in_ms = views[1].times_in_ms = r->columns.times == TIME_FORM_MS;
     const size_t begin = begin_row(r);
 

@@ -40,7 +40,8 @@ struct rows_columns {
     const struct schema_field *field[ROWS_COLUMNS_MAX]; /* if not NULL, the column has this field */
     /* If the user has chosen no columns: those of these schemas follow the usual ones. */
     struct schemas whole;
-    enum time_form times; /* of all columns that have times */
+    struct event_reading *reading; /* borrowed; as of struct event_view */
+    enum time_form times;          /* of all columns that have times */
 };
 
 /* A column's name as JSON has it before a value. The text is copied 16 bytes at a time. */

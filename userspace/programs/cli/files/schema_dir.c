@@ -10,6 +10,7 @@
 #include "cli/common/type_names.h"
 #include "cli/files/log_dir.h"
 #include "cli/files/state_dir.h"
+#include "event/event_envelope.h"
 #include "query/answer/answer.h"
 #include "schema/schemas.h"
 
@@ -37,19 +38,27 @@ static void read_names(void)
     uint64_t last;
     int e = state_dir_last(log_path, &last);
 
+    settings_init(&names);
     if (e == 0 && (e = state_dir_names(log_path, last, &names)) < 0)
         note_failure("not all names of types are known, so some may appear as numbers", e);
 }
 
-/* A schema has its type's name, which saves reading the settings. */
-static const char *name_of(unsigned type)
+static const struct settings *settings_once(void)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
 
+    pthread_once(&once, read_names);
+    return &names;
+}
+
+void schema_dir_envelope(void) { envelope_defaults_set(settings_once()); }
+
+/* A schema has its type's name, which saves reading the settings. */
+static const char *name_of(unsigned type)
+{
     if (schemas_of_type(type) != NULL)
         return schema_name(schemas_of_type(type));
-    pthread_once(&once, read_names);
-    return names.name[type][0] != '\0' ? names.name[type] : NULL;
+    return settings_once()->name[type][0] != '\0' ? names.name[type] : NULL;
 }
 
 static void read_once(void)

@@ -9,5 +9,7 @@
  * first needed. If they cannot, the answer is marked as incomplete. Returns as
  * log_dir_or_bucket(). */
 int schema_dir_from(const char *dir, const char *config);
+/* After that, reads the settings envelope.*, before events are printed in their envelope. */
+void schema_dir_envelope(void);
 
 #endif

@@ -66,7 +66,7 @@ struct known {
     uint64_t begins;
     struct cluster_gaps *gaps;   /* borrowed; NULL: they are not wanted */
     struct cluster_rules *rules; /* the same; only their schemas are complete */
-    struct settings *names;      /* the same; only the names of types are kept */
+    struct settings *names;      /* the same; only type.* and envelope.* are kept */
 };
 
 /* What the caller needs, which decides whether a note may stand in for the records before it. */
@@ -94,7 +94,8 @@ static void take_query_setting(struct known *at, const sluice_v1_Setting *s)
     if (strcmp(s->key, SETTINGS_ZONE_KEY) == 0)
         snprintf(at->zone, sizeof at->zone, "%.*s", (int)sizeof at->zone - 1, s->value);
     settings_conditions_take(&at->conditions, s->key, s->value);
-    if (at->names != NULL && strncmp(s->key, "type.", strlen("type.")) == 0)
+    if (at->names != NULL && (strncmp(s->key, "type.", strlen("type.")) == 0 ||
+                              strncmp(s->key, "envelope.", strlen("envelope.")) == 0))
         (void)settings_apply(at->names, s->key, s->value); /* or it had no effect in the cluster */
 }
 

@@ -37,8 +37,8 @@ int state_dir_gaps(const char *log, uint64_t last, bool with_runs, struct cluste
 int state_dir_zone(const char *log, uint64_t last, struct cluster_zone *ret);
 /* The same for the setting bars.conditions. */
 int state_dir_conditions(const char *log, uint64_t last, enum bars_conditions *ret);
-/* The same for the names of types, and no other settings. After an error, ret has those found so
- * far. */
+/* The same for the names of types and for envelope.*, and no other settings. After an error, ret
+ * has those found so far. */
 int state_dir_names(const char *log, uint64_t last, struct settings *ret);
 /* Publishes the schemas at that record (schema/schemas.h), or after an error those found so far.
  * In a backup that has schemas, this reads all records. */

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/files/schema_dir.h"
 #include "cli/query/query_chart.h"
 #include "query/answer/answer.h"
 #include "query/bars/warnings.h"
@@ -167,6 +168,8 @@ int query_main(int argc, char **argv)
         rc = query_print_open(&o);
     if (rc == CLI_OK && o.shape == EVENT_SHAPE_ENVELOPE && o.dir == NULL)
         rc = type_names_envelope(&o.common);
+    else if (rc == CLI_OK && o.shape == EVENT_SHAPE_ENVELOPE)
+        schema_dir_envelope();
     if (rc == CLI_OK)
         rc = o.dir != NULL ? query_local(&o) : query_node(&o);
     export_close(o.export);

@@ -35,7 +35,7 @@ static int on_event(void *arg, const struct event_out *event)
 
     if (o->event != NULL)
         return o->event(o->arg, event);
-    return query_print_event(o, event, NULL);
+    return query_print_event(o, event, type_name);
 }
 
 static int on_vectors(void *arg, const struct event_vectors *events)
@@ -169,6 +169,7 @@ int query_local(struct query_options *o)
         incomplete_wants_json();
     if (rc != CLI_OK)
         return rc;
+    from.type_name = type_name;
     from.calendars = log_dir_calendars();
     e = parts_open(&from.parts, log, false);
     if (e < 0)

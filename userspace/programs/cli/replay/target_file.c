@@ -20,6 +20,7 @@
 #include "base/private_file.h"
 #include "cli/common/type_names.h"
 #include "event/event_json.h"
+#include "event/event_message.h"
 #include "proto/event.pb.h"
 
 #define BUFFER_BYTES (1u << 20)
@@ -43,7 +44,7 @@ struct target_file {
     uint64_t bytes; /* in it, if it is regular */
     size_t used;
     size_t batch; /* where the open message begins; SIZE_MAX: none */
-    const char *(*type_name)(unsigned type);
+    struct event_reading reading;
     struct event_view view;
     uint8_t buffer[BUFFER_BYTES];
 };
@@ -133,7 +134,8 @@ static int file_put(struct target *t, const struct event_out *event)
         return CLI_OK;
     }
     n = event_view_init(&f->view, event->event, event->event_bytes, event->enrichment,
-                        event->enrichment_bytes, f->type_name);
+                        event->enrichment_bytes, type_name);
+    f->view.reading = &f->reading;
     if (n == 0)
         n = event_json_put((char *)f->buffer + f->used, BUFFER_BYTES - f->used, &f->view);
     if (n < 0)
@@ -215,7 +217,6 @@ int target_file_open(struct target **ret, const struct replay_options *o, const 
     f->producer = o->producer;
     f->protobuf = o->protobuf;
     f->batch = SIZE_MAX;
-    f->type_name = o->query.dir == NULL ? type_name : NULL;
     f->fd = path != NULL ? private_open(AT_FDCWD, path, O_WRONLY | O_NOCTTY) : STDOUT_FILENO;
     return f->fd < 0 ? refused(f, errno) : take_file(f, o, place);
 }

@@ -183,6 +183,11 @@ unsigned event_batch_decimals_needed(const struct event_batch *b) { return b->de
 
 void event_batch_set_named(struct event_batch *b) { b->are_named = true; }
 
+void event_batch_set_reading(struct event_batch *b, struct event_reading *reading)
+{
+    b->reading = reading;
+}
+
 uint64_t event_batch_misfits(const struct event_batch *b) { return b->misfits; }
 
 uint64_t event_batch_unknowns(const struct event_batch *b) { return b->unknowns; }
@@ -495,7 +500,10 @@ static int look_at(struct event_batch *b, const struct event_out *event,
         return -ENOMEM;
     memcpy(mempcpy(to, event->event, event->event_bytes), event->enrichment,
            sizeof event->enrichment);
-    return event_view_init(&b->view, to, event_out_bytes(event), NULL, 0, type_name);
+    const int e = event_view_init(&b->view, to, event_out_bytes(event), NULL, 0, type_name);
+
+    b->view.reading = b->reading;
+    return e;
 }
 
 static int put_quote(struct event_batch *b, const struct event_out *quote)

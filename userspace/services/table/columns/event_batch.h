@@ -38,6 +38,9 @@ void event_batch_rename_trades(struct event_batch *b, const char *name);
 /* Says that the user has named the columns. `body` then has every body, and `schema_error` is also
  * filled for the types that have no column. */
 void event_batch_set_named(struct event_batch *b);
+/* Borrows an export's schemas and names (event/event_message.h). */
+struct event_reading;
+void event_batch_set_reading(struct event_batch *b, struct event_reading *reading);
 
 /* Adds a row. Of an event_out only the event and the enrichment are read, which may also be in the
  * event's bytes. quote fills the columns of a quote in the row of a trade, and may be NULL.

@@ -83,6 +83,7 @@ struct event_batch {
     bool has_part[PARTS];
     bool groups_others;
     bool are_named;
+    struct event_reading *reading; /* may be NULL */
     unsigned decimals_needed;
     /* The columns of schemas' fields: a chain for each type, which goes on by a column's place. */
     struct column_vector *first_field[SETTINGS_TYPES], *next_field[COLUMNS_MAX];

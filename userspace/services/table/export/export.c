@@ -197,6 +197,8 @@ static int open_batch(struct export *x)
         e = column_batch_init(x->batch = &x->own, &schema);
     else if ((e = event_batch_open(&x->events, &schema, false)) == 0)
         x->batch = event_batch_rows(x->events);
+    if (x->events != NULL)
+        event_batch_set_reading(x->events, &x->columns.reading);
     if (x->events != NULL && o->columns != NULL)
         event_batch_set_named(x->events);
     return e == 0 && o->format == EXPORT_PARQUET ? parquet_open(&x->parquet, &schema, sink_of(x))
@@ -412,8 +414,14 @@ int export_event(struct export *x, const struct event_out *event,
 
 int export_vectors(struct export *x, const struct event_vectors *events)
 {
+    struct event_vectors named;
     int e = 0;
 
+    if (events->own_name != NULL) { /* the scan follows the schemas that are in force */
+        named = *events;
+        named.own_name = event_reading_name(&x->columns.reading, events->type, events->own_name);
+        events = &named;
+    }
     if (x->options.format == EXPORT_TEXT)
         return rows_vectors(&x->text, events);
     for (uint32_t from = 0, n; e == 0 && from < events->rows; from += n) {

@@ -125,10 +125,10 @@ static void choose_usual(struct rows_columns *ret, const sluice_v1_QueryRequest 
         if (!are_events(r) || (format != EXPORT_TEXT && is_usual(all.at[i], r, format)))
             add(ret, all.at[i], all.name[i]);
     if (are_events(r) && has_all_types)
-        ret->whole = *schemas_now();
+        ret->whole = *event_reading_schemas(ret->reading);
     for (pb_size_t i = 0; are_events(r) && i < r->types_count; i++)
-        if (r->types[i] < SETTINGS_TYPES)
-            ret->whole.of[r->types[i]] = schemas_of_type(r->types[i]);
+        if (r->types[i] >= SETTINGS_CUSTOM_MIN && r->types[i] < SETTINGS_TYPES)
+            ret->whole.of[r->types[i]] = event_reading_schemas(ret->reading)->of[r->types[i]];
 }
 
 /* --- by name ---------------------------------------------------------------------------------- */
@@ -210,7 +210,8 @@ static int choose(struct rows_columns *chosen, const char *name, sluice_v1_Query
     list_all(&all, r, is_text);
     i = nearest(&all, name, &distance);
     if (distance > 0 && are_events(r))
-        e = schemas_find(schemas_now(), name, strlen(name), SCHEMAS_LOOSELY, &f, error);
+        e = schemas_find(event_reading_schemas(chosen->reading), name, strlen(name),
+                         SCHEMAS_LOOSELY, &f, error);
     if (distance > 0 && e < 0)
         return e == -ENOENT ? refuse_unknown(name, all.name[i], r, is_text, error) : e;
     for (unsigned k = 0; k < chosen->n; k++)
@@ -247,7 +248,8 @@ int export_columns_find(struct export_columns *ret, const struct export_options 
     char *rest = ret->names;
     int e = 0;
 
-    ret->chosen = (struct rows_columns){ 0 };
+    ret->reading = (struct event_reading){ 0 };
+    ret->chosen = (struct rows_columns){ .reading = &ret->reading };
     if (is_text && has_quotes(request) &&
         (options->text == ROWS_ENVELOPE || options->text == ROWS_ORIGINAL))
         return REFUSE(error, "trades with quotes have no other shape");

@@ -9,9 +9,11 @@
 #ifndef SLUICE_TABLE_EXPORT_EXPORT_COLUMNS_H
 #define SLUICE_TABLE_EXPORT_EXPORT_COLUMNS_H
 
+#include "event/event_message.h"
 #include "table/export/export.h"
 
 struct export_columns {
+    struct event_reading reading; /* `chosen` borrows it */
     /* For events as Parquet or Arrow, `at` is an enum event_column. */
     struct rows_columns chosen;
     char names[EXPORT_COLUMNS_BYTES];
