@@ -113,8 +113,9 @@ def type_of(element):
 
 def check_statistics(element, statistics, values, nulls):
     assert statistics[3] == nulls, "the number of nulls"
-    has_nan = element[1] in (FLOAT, DOUBLE) and any(map(math.isnan, values))
-    if not values or has_nan or element[1] == BYTE_ARRAY and max(len(min(values)), len(max(values))) > 128:
+    nans = sum(map(math.isnan, values)) if element[1] in (FLOAT, DOUBLE) else None
+    assert statistics.get(9) == nans, "the number of NaNs"
+    if not values or nans or element[1] == BYTE_ARRAY and max(len(min(values)), len(max(values))) > 128:
         assert 5 not in statistics and 6 not in statistics
         return
     bounds = [statistics[6], statistics[5]]

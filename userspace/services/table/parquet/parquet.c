@@ -169,7 +169,7 @@ const struct parquet_summary *parquet_summary(const struct parquet *p) { return 
 /* Engines differ in where they sort NaN, so no bounds would be right for all of them. */
 static bool has_bounds(const struct parquet_chunk *c)
 {
-    return c->values > c->nulls && !c->has_nan && c->lower.bytes <= PARQUET_BOUND_BYTES &&
+    return c->values > c->nulls && c->nans == 0 && c->lower.bytes <= PARQUET_BOUND_BYTES &&
            c->upper.bytes <= PARQUET_BOUND_BYTES;
 }
 
@@ -216,7 +216,7 @@ static void sum_up(struct parquet *p, unsigned leaf, const struct parquet_chunk 
     s->bytes += c->bytes;
     s->values += c->values;
     s->nulls += c->nulls;
-    s->has_nan |= c->has_nan;
+    s->has_nan |= c->nans > 0;
     if (c->values == c->nulls)
         return;
     s->has_bounds = (is_first || s->has_bounds) && has_bounds(c);
@@ -265,6 +265,8 @@ static void put_statistics(struct thrift *t, enum column_type type, const struct
         thrift_binary(t, 5, upper.data, upper.bytes);
         thrift_binary(t, 6, lower.data, lower.bytes);
     }
+    if (type == COLUMN_FLOAT || type == COLUMN_DOUBLE)
+        thrift_i64(t, 9, c->nans);
     thrift_end(t);
 }
 

@@ -140,7 +140,7 @@ __attribute__((always_inline)) static inline void find_bounds_of(struct parquet_
         else if (is_less(type, value, lower))
             lower = value;
         else if (type == COLUMN_FLOAT || type == COLUMN_DOUBLE)
-            c->has_nan |= isnan(parquet_real(value));
+            c->nans += isnan(parquet_real(value)) != 0;
     }
     c->lower = lower;
     c->upper = upper;
@@ -467,6 +467,10 @@ int parquet_chunk_write(struct parquet_encoder *e, const struct parquet_path *pa
         return write_data_pages(e, path, values, ret);
     }
     find_bounds(ret, v, d->at, d->entries);
+    if (ret->nans > 0) { /* the dictionary has each of them only once */
+        ret->nans = 0;
+        find_bounds(ret, v, e->at, values);
+    }
     parquet_put_plain(&e->page, v, d->at, d->entries);
     rc = write_page(e, ret, PARQUET_DICTIONARY_PAGE, d->entries, PARQUET_PLAIN);
     ret->dictionary_bytes = ret->bytes;

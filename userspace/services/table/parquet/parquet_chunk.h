@@ -19,7 +19,7 @@ struct parquet_chunk {
     uint64_t dictionary_bytes;   /* it comes first; 0: there is none */
     uint64_t values, nulls;      /* a list without entries counts as a null */
     uint32_t data_pages;
-    bool has_nan;
+    uint32_t nans;
     struct parquet_value lower, upper; /* in the vector, if not all values are null */
 };
 
