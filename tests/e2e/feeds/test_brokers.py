@@ -3,6 +3,7 @@ import json
 import select
 import socket
 import struct
+import subprocess
 import time
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -253,6 +254,34 @@ def request(kafka: Kafka, key: int, version: int, body: bytes) -> bytes:
 
 def partition(n: int) -> bytes:
     return struct.pack(">ih5sii", 1, 5, b"ticks", 1, n)
+
+
+def test_the_group_protocol_is_set(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A library in front of librdkafka prints the settings, because the installed one may not have this one."""
+    real = next(line.split()[-1] for line in subprocess.check_output(["/sbin/ldconfig", "-p"], text=True).splitlines()
+                if "librdkafka.so.1 " in line)
+    source = """#include <dlfcn.h>
+        #include <stdio.h>
+        int rd_kafka_conf_set(void *conf, const char *name, const char *value, char *why, size_t bytes)
+        {
+            FILE *to = fopen("%s", "a");
+            fprintf(to, "%%s=%%s\\n", name, value);
+            fclose(to);
+            return ((typeof(rd_kafka_conf_set) *)dlsym(dlopen("real.so", RTLD_NOW), __func__))(
+                conf, name, value, why, bytes);
+        }""" % (tmp_path / "settings")
+    build = "gcc", "-shared", "-fPIC", "-xc", "-", "-L.", "-Wl,--no-as-needed", "-o"
+    subprocess.run([*build, "real.so"], input=b"", cwd=tmp_path, check=True)
+    subprocess.run([*build, "librdkafka.so.1", "-l:real.so"], input=source.encode(), cwd=tmp_path, check=True)
+    (tmp_path / "real.so").unlink()
+    (tmp_path / "real.so").symlink_to(real)
+    with Kafka() as kafka, Refusing() as away:
+        kafka.mock("topic_create", b"ticks", 2, 1)
+        monkeypatch.setenv("LD_LIBRARY_PATH", str(tmp_path))
+        (tmp_path / "settings").touch()
+        with from_kafka(away.port, kafka.address, "protocol"):
+            wait_until(lambda: "group.id=" in (tmp_path / "settings").read_text(), "the reader has made its settings")
+    expect("group.protocol=classic\n" in (tmp_path / "settings").read_text(), "the protocol is not set")
 
 
 def committed(kafka: Kafka, n: int, group: bytes = b"sluice") -> int:

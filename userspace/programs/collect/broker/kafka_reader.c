@@ -25,7 +25,8 @@
     F(rd_kafka_topic_partition_list_copy) F(rd_kafka_topic_partition_list_destroy) \
     F(rd_kafka_topic_partition_list_find) F(rd_kafka_topic_partition_list_new) \
     F(rd_kafka_conf_set_closesocket_cb) F(rd_kafka_query_watermark_offsets) F(rd_kafka_topic_new) \
-    F(rd_kafka_topic_destroy) F(rd_kafka_seek_partitions) F(rd_kafka_error_destroy)
+    F(rd_kafka_topic_destroy) F(rd_kafka_seek_partitions) F(rd_kafka_error_destroy) \
+    F(rd_kafka_conf_set)
 static struct { FUNCTIONS(LIBRARY_POINTER) } lib;
 /* clang-format on */
 static struct library library = { KAFKA_LIBRARY, FUNCTIONS(LIBRARY_NAME), .functions = &lib };
@@ -599,6 +600,9 @@ static int join(struct reader *k)
 
     snprintf(timeout, sizeof timeout, "%u", k->b.timeout_ms);
     snprintf(beat, sizeof beat, "%u", k->b.timeout_ms / 10);
+    /* The timeouts and the assignments here are those of the classic protocol, which librdkafka
+     * means to give up as its default. A version without this setting has no other protocol. */
+    (void)lib.rd_kafka_conf_set(conf, "group.protocol", "classic", why, sizeof why);
     lib.rd_kafka_conf_set_opaque(conf, k);
     lib.rd_kafka_conf_set_log_cb(conf, NULL);
     lib.rd_kafka_conf_set_error_cb(conf, on_error);
