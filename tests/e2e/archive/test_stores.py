@@ -4,6 +4,7 @@ import os
 import shutil
 import subprocess
 import time
+import urllib.parse
 
 import pytest
 
@@ -61,6 +62,26 @@ def test_policy_demands_encryption(s3):
         expect("archive.sse.mode overrides it" in doctor(node, code=1), "the mode", mode)
     node.configure({**node.keys, "archive.sse.kms_key": "the-owners"})
     expect("overrides" not in doctor(node), "the advice mends it")
+
+
+def test_long_errors_and_version_ids(s3):
+    """a node reads the reason of any error, and archives, lists, reads and restores packs with the longest ids"""
+    s3.id_bytes, s3.error_details = 1024, "<CanonicalRequest>%s</CanonicalRequest>" % ("größe " * 20000)
+    keys, s3.keys = s3.keys, {KEY: ("another", None)}
+    with new_node("long", s3) as node:
+        problem(node, "answers 403 SignatureDoesNotMatch: No")
+        s3.keys = keys
+        for source in "one", "two":
+            freed(node, send(node, source))
+        well(node)
+        expect_events(node, "one")
+        node.cli("archive", "verify")
+    asked = {dict(urllib.parse.parse_qsl(urllib.parse.urlsplit(path).query)).get("versionId", "")
+             for method, path in s3.requests if method == "GET" and ".pack" in path}
+    expect(1024 in map(len, asked), "a pack is read by its version")
+    restored = node.data + "-restored"
+    node.cli("restore", "--from", "s3://ticks/prod", "--to", restored, "--config", node.config, "--verify")
+    expect_equal(node.cli("query", "--dir", restored, "--config", node.config, "--count").stdout, b"400\n", "events")
 
 
 def test_version_ids_without_versions(s3):

@@ -117,7 +117,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
                     elif "lifecycle" in query:
                         headers = {MINIMUM_SIZE: s.minimum_size}
         except Refusal as r:
-            status, headers, data = r.status, {}, tag("Error", tag("Code", r.code), tag("Message", "No.")).encode()
+            status, headers = r.status, {}
+            data = tag("Error", tag("Code", r.code), tag("Message", "No."), s.error_details).encode()
         if fault == "drop":  # it is done, but the client does not learn it
             self.close_connection = True
             return
@@ -145,6 +146,7 @@ class S3Server(http.server.ThreadingHTTPServer):
         self.versions, self.conditional, self.encrypts, self.page, self.clock_s = versions, True, True, 3, 0
         self.knows_start_after, self.minimum_size = True, "all_storage_classes_128K"
         self.invents_version_ids = False  # as Cloudflare R2 does
+        self.id_bytes, self.error_details = 35, ""  # of a version; and what follows an error's message
         self.default_sse, self.refused_sse = None, set()  # None in that set: a policy demands the header
         self.tells_sse = True
         self.keeps_versions, self.has_lock = False, True  # the first: a default retention or a policy keeps them all
@@ -183,7 +185,8 @@ class S3Server(http.server.ThreadingHTTPServer):
             return {k: v[-1] for k, v in sorted(self.objects.items()) if word in k and v and v[-1].data is not None}
 
     def add(self, key, data, headers):
-        version = Version(data, uuid.uuid4().hex + "+/=" if self.versions else "null", headers)
+        ident = uuid.uuid4().hex.ljust(self.id_bytes - 3, "+") + "+/="
+        version = Version(data, ident if self.versions else "null", headers)
         self.objects[key] = (self.objects.get(key, []) if self.versions else []) + [version]
         return version
 

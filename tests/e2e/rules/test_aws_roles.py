@@ -173,7 +173,8 @@ def test_bad_answers_and_tokens(aws: Aws) -> None:
         for aws.answer, words in ((aws.serve, "this machine's clock"), (reply(b"hush"), "has no access key id"),
                                   (reply(b"hush" * 9000), "too long"),
                                   ((307, {"Location": aws.s3.endpoint}), "answers 307")):
-            says(role, words)
+            if (role, aws.answer) != ("instance", aws.serve):  # whose expired keys are tried
+                says(role, words)
     aws.answer = reply({"AccessKeyId": "A", "SecretAccessKey": "hush", "Token": "hush"})
     says("container", "a valid Expiration")
     for token, words in (("hush\nhush", "several lines"), ("\n", "there is no token"), ("hush" * 6000, "too large")):
@@ -182,6 +183,23 @@ def test_bad_answers_and_tokens(aws: Aws) -> None:
     aws.file.unlink()
     says("web_identity", "cannot read the token")
     expect_equal(aws.s3.requests, [], "the requests to the store")
+
+
+def test_an_instances_expired_keys_are_tried(aws: Aws) -> None:
+    """while its metadata service has only those, or is down; if they are refused, the status has both reasons"""
+    aws.life_s = -60
+    with Node("outage", **EAGER, archive__url="s3://ticks/log", archive__credentials__role="instance") as node:
+        archived(node, send(node, "first"))
+        aws.answer, asked = 503, len(aws.requests)
+        wait_until(lambda: archived(node, send(node, "down%d" % len(aws.requests), 1)) or len(aws.requests) > asked + 1,
+                   "the service has failed")
+        archived(node, send(node, "second"))
+        aws.life_s = 3600
+        aws.rotate("SECOND")
+        last = send(node, "third")
+        problem(node, "InvalidAccessKeyId: No; the keys are old, because the instance role gives no credentials")
+        aws.answer = aws.serve
+        archived(node, last)
 
 
 def test_a_container_without_a_token_file(aws: Aws, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -213,9 +231,9 @@ def test_tls_and_proxies(aws: Aws, monkeypatch: pytest.MonkeyPatch) -> None:
         expect_equal({r.path for r in proxy.requests}, {"CONNECT 127.0.0.1:%d" % secure.port}, "the proxy's requests")
 
 
-def caller(name: str, server: Functions) -> Node:
+def caller(name: str, server: Functions, role: str = "web_identity") -> Node:
     return Node(name, rules__functions=json.dumps({
-        "open": {"lambda": server.base}, "signed": {"lambda": server.base, "region": REGION, "role": "web_identity"}}))
+        "open": {"lambda": server.base}, "signed": {"lambda": server.base, "region": REGION, "role": role}}))
 
 
 def test_late_keys_make_no_dead_letter(aws: Aws) -> None:
@@ -233,6 +251,21 @@ def test_late_keys_make_no_dead_letter(aws: Aws) -> None:
         rule_rig.reaches(node, "late", delivered=10, deadLetters=0)
         expect_equal((len(server.of("open")), len({c.key for c in server.of("open")}), len(server.of("signed"))),
                      (11, 10, 10), "first calls, their keys, and signed calls")
+
+
+def test_refused_expired_keys_make_no_dead_letter(aws: Aws) -> None:
+    """an instance's expired keys sign calls, and a call that is refused for them waits for new ones"""
+    aws.life_s = -60
+    with Functions() as server, caller("expired", server, "instance") as node:
+        rule_rig.put(node, "expired", "expired", flow(machine(A=task("signed"))))
+        rule_rig.send(node, "expired", [0])
+        rule_rig.reaches(node, "expired", delivered=1)
+        server.does["signed"] = lambda call: 403 if "=FIRST/" in call.request.headers["Authorization"] else reply({})
+        rule_rig.send(node, "expired", [1])
+        wait_until(lambda: len(server.calls) > 2, "the refused call is made again")
+        aws.life_s = 3600
+        aws.rotate("SECOND")
+        rule_rig.reaches(node, "expired", delivered=2, deadLetters=0)
 
 
 def test_own_timeout_is_final(aws: Aws) -> None:

@@ -13,9 +13,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "archive/bucket/s3_request.h"
 #include "base/clock.h"
 #include "base/text.h"
+#include "config/config.h"
 #include "net/aws_credentials.h"
+#include "net/aws_role.h"
 
 static char path[] = "/tmp/sluice-credentials-XXXXXX", why[AWS_WHY_BYTES];
 static struct aws_credentials keys;
@@ -136,6 +139,32 @@ static void test_a_command_that_fails_says_why_and_shows_no_secret(void **state)
                      -ENOKEY);
 }
 
+/* It only computes names, and connects to nothing. */
+static void test_a_region_decides_the_domain_of_its_endpoints(void **state)
+{
+    static const char *const cases[][2] = { { "eu-west-1", "amazonaws.com" },
+                                            { "cn-north-1", "amazonaws.com.cn" },
+                                            { "eusc-de-east-1", "amazonaws.eu" } };
+    static struct config config;
+    char text[200], error[CONFIG_ERROR_BYTES];
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        const char *region = cases[i][0], *domain = cases[i][1];
+        struct bucket b = { .config.url = "s3://ticks/a" };
+
+        assert_string_equal(aws_domain(region), domain);
+        strcpy(b.config.region, region);
+        assert_int_equal(s3_open(&b, &(struct bucket_call){ 0 }), 0);
+        snprintf(text, sizeof text, "https://ticks.s3.%s.%s", region, domain);
+        assert_string_equal(b.s3->origin, text);
+        s3_close(&b);
+        snprintf(text, sizeof text, "rules: {functions: {f: {lambda: 'https://lambda.%s.%s'}}}",
+                 region, domain);
+        assert_int_equal(config_parse("f", text, strlen(text), &config, error), 0);
+        assert_string_equal(config.rules.functions.at[0].region, region);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -145,6 +174,7 @@ int main(void)
         cmocka_unit_test(test_keys_are_renewed_before_they_expire_and_outlast_a_failure),
         cmocka_unit_test(test_a_command_that_fails_once_is_run_again),
         cmocka_unit_test(test_a_command_that_fails_says_why_and_shows_no_secret),
+        cmocka_unit_test(test_a_region_decides_the_domain_of_its_endpoints),
     };
     int failed;
 

@@ -108,8 +108,9 @@ static void take_region(struct config_function *f)
 
     static_assert(sizeof region == 64, "as in the format");
     if (f->region[0] == '\0' &&
-        sscanf(f->lambda, "https://lambda.%63[a-z0-9-].amazonaws.com%n", region, &end) == 1 &&
-        end > 0)
+        sscanf(f->lambda, "https://lambda.%63[a-z0-9-].amazonaws.%n", region, &end) == 1 &&
+        end > 0 &&
+        (strncmp(f->lambda + end, "com", 3) == 0 || strncmp(f->lambda + end, "eu", 2) == 0))
         memcpy(f->region, region, sizeof region);
 }
 

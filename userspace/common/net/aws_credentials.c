@@ -214,7 +214,8 @@ struct search {
     const _Atomic bool *stop;
     struct aws_credentials found;
     uint64_t age_ns_max, margin_ns;
-    bool may_pass; /* the failure */
+    bool may_pass;         /* the failure */
+    bool has_overdue_keys; /* of an instance, in `found`, although the attempt has failed */
     char why[AWS_WHY_BYTES];
 };
 
@@ -255,8 +256,10 @@ static int from_role(struct search *s, const struct aws_provider *p)
         code[0] = '\0';
     if (e == 0 && aws_role_answer_read(r.answer, p->role, &s->found, rest, sizeof rest) < 0)
         e = text_refuse(r.why, sizeof r.why, "the answer %s", rest);
-    if (e == 0 && s->found.expires_ns <= clock_unix_ns() + ROLE_MARGIN_NS)
+    if (e == 0 && s->found.expires_ns <= clock_unix_ns() + ROLE_MARGIN_NS) {
+        s->has_overdue_keys = p->role == CONFIG_AWS_INSTANCE;
         e = text_refuse(r.why, sizeof r.why, "its keys are at their end by this machine's clock");
+    }
     snprintf(s->why, sizeof s->why, "the %s role gives no credentials: %s%s%s",
              config_aws_roles[p->role], r.why, code[0] != '\0' ? " " : "", code);
     explicit_bzero(&r, sizeof r);
@@ -344,6 +347,14 @@ static bool lasts(const struct aws_credentials *c, uint64_t ns)
     return c->key_id[0] != '\0' && (c->expires_ns == 0 || c->expires_ns > clock_unix_ns() + ns);
 }
 
+/* Can the keys sign a request that arrives so much later? */
+static bool serves(const struct aws_provider *p, uint64_t ns)
+{
+    const bool is_outage = p->role == CONFIG_AWS_INSTANCE && p->why[0] != '\0';
+
+    return lasts(&p->current, ns) || (is_outage && p->current.key_id[0] != '\0');
+}
+
 /* For the one who has set is_renewing. Gives up the lock meanwhile. A first failure is tried
  * again at once if no old keys serve. */
 static void renew(struct aws_provider *p, const _Atomic bool *stop)
@@ -358,12 +369,14 @@ static void renew(struct aws_provider *p, const _Atomic bool *stop)
     for (unsigned n = 1; e < 0 && s.may_pass && insists && second_try_wait(n, stop); n++)
         e = search(&s, p);
     pthread_mutex_lock(&p->lock);
-    if (e == 0)
+    if (e == 0 || (s.has_overdue_keys && s.found.expires_ns >= p->current.expires_ns))
         p->current = s.found;
-    else if (p->role != CONFIG_AWS_NONE && p->why[0] == '\0' && lasts(&p->current, 0) &&
-             !atomic_load(stop))
-        report_warn("credentials", "%s; the old ones serve until they expire", s.why);
+    const bool is_first_failure = e < 0 && p->why[0] == '\0';
+
     snprintf(p->why, sizeof p->why, "%s", e == 0 ? "" : s.why);
+    if (is_first_failure && p->role != CONFIG_AWS_NONE && serves(p, 0) && !atomic_load(stop))
+        report_warn("credentials", "%s; the old ones serve until %s", s.why,
+                    p->role == CONFIG_AWS_INSTANCE ? "there are new ones" : "they expire");
     p->tried_ns = clock_monotonic_ns();
     p->renew_ns = p->tried_ns + (e == 0 ? renew_after_ns(&s) : AFTER_FAILURE_NS);
     p->is_renewing = false;
@@ -442,7 +455,7 @@ bool aws_credentials_ready(const struct aws_provider *p, char *why, size_t why_b
         return true;
     shared = role_tend(p);
     pthread_mutex_lock(&shared->lock);
-    is_ready = lasts(&shared->current, ROLE_MARGIN_NS);
+    is_ready = serves(shared, ROLE_MARGIN_NS);
     if (!is_ready)
         snprintf(why, why_bytes, "%s", shared->why);
     pthread_mutex_unlock(&shared->lock);
@@ -457,19 +470,24 @@ int aws_credentials_get(struct aws_provider *p, const _Atomic bool *stop,
 
     p = is_role ? role_tend(p) : p;
     pthread_mutex_lock(&p->lock);
-    while (p->is_renewing && !lasts(&p->current, 0) && (stop == NULL || !atomic_load(stop)))
+    while (p->is_renewing && !serves(p, 0) && (stop == NULL || !atomic_load(stop)))
         thread_wait(&p->renewed, &p->lock, clock_monotonic_ns() + STEP_NS);
     if (!is_role && is_due(p)) {
         p->is_renewing = true;
         renew(p, stop);
     }
-    if (lasts(&p->current, 0))
+    if (serves(p, 0)) {
         *ret = p->current;
-    else
+        ret->is_overdue =
+            p->role == CONFIG_AWS_INSTANCE && p->why[0] != '\0' && !lasts(ret, ROLE_MARGIN_NS);
+        if (ret->is_overdue)
+            snprintf(why, why_bytes, "%s", p->why);
+    } else {
         e = text_fail(why, why_bytes, -ENOKEY, "%s",
                       p->why[0] != '\0'  ? p->why
                       : p->tried_ns != 0 ? "the credentials have expired"
                                          : "there are no credentials yet");
+    }
     pthread_mutex_unlock(&p->lock);
     return e;
 }

@@ -16,6 +16,8 @@
  *
  * A role's keys are renewed at the same times, but on a thread of their own, which a caller starts
  * when they are due. The environment has one role of each kind, so the whole process shares them.
+ * While an instance's metadata service gives no fresh keys, its last ones serve even after they
+ * have expired, because AWS extends their life during such an outage.
  *
  * Thread:  any that may wait. One caller renews; others wait only if they have no valid keys.
  * Errors:  a negative errno, and a sentence without a full stop that never has a secret in it.
@@ -36,6 +38,7 @@ struct aws_credentials {
     char key_id[129], secret[257];
     char token[8193];    /* "": none */
     uint64_t expires_ns; /* Unix time; 0: never */
+    bool is_overdue;     /* an instance's keys at or after their end, so a server may refuse them */
 };
 
 /* Set the role and the texts, which it borrows, and zero the rest. NULL and "" mean none. */
@@ -52,7 +55,8 @@ struct aws_provider {
     char why[AWS_WHY_BYTES]; /* of the last attempt; "": it has not failed */
 };
 
-/* May wait 30 s for each attempt; `stop` ends that, and may be NULL. Returns 0 or -ENOKEY. */
+/* May wait 30 s for each attempt; `stop` ends that, and may be NULL. Returns 0 or -ENOKEY. It also
+ * says why if the keys are overdue. */
 int aws_credentials_get(struct aws_provider *p, const _Atomic bool *stop,
                         struct aws_credentials *ret, char *why, size_t why_bytes);
 /* Never waits. Returns false while a role lacks keys that will outlast a request, and then says

@@ -21,6 +21,13 @@
 #define LOWER_CASE     "abcdefghijklmnopqrstuvwxyz0123456789-"
 #define REFUSE(r, ...) text_refuse((r)->why, sizeof(r)->why, __VA_ARGS__)
 
+const char *aws_domain(const char *region)
+{
+    return strncmp(region, "cn-", strlen("cn-")) == 0       ? "amazonaws.com.cn"
+           : strncmp(region, "eusc-", strlen("eusc-")) == 0 ? "amazonaws.eu"
+                                                            : "amazonaws.com";
+}
+
 static const char *variable(const char *name, const char *otherwise)
 {
     const char *value = getenv(name);
@@ -134,8 +141,7 @@ static int ask_sts(struct aws_role_request *r)
     if (!form_add(r, "RoleArn", arn) || !form_add(r, "WebIdentityToken", r->token) ||
         !form_add(r, "RoleSessionName", variable("AWS_ROLE_SESSION_NAME", "sluice")))
         return REFUSE(r, "AWS_ROLE_ARN or AWS_ROLE_SESSION_NAME is too long");
-    snprintf(amazon, sizeof amazon, "https://sts.%.64s.amazonaws.com%s", region,
-             strncmp(region, "cn-", 3) == 0 ? ".cn" : "");
+    snprintf(amazon, sizeof amazon, "https://sts.%.64s.%s", region, aws_domain(region));
     return ask(r, "POST", variable("AWS_ENDPOINT_URL_STS", variable("AWS_ENDPOINT_URL", amazon)),
                "", "Content-Type: application/x-www-form-urlencoded; charset=utf-8", r->text);
 }

@@ -29,4 +29,7 @@ struct aws_role_request {
 
 int aws_role_ask(struct aws_role_request *r);
 
+/* The domain under which a region has its endpoints, such as "amazonaws.com". */
+const char *aws_domain(const char *region);
+
 #endif

@@ -143,11 +143,13 @@ static int add_link(struct walk *w, const struct catalog_object *o, struct objec
         .cuts_segment = s->range.first <= w->end || (s->previous_first ?: w->segment) != w->segment,
         .has_base = o->first == 1 || pack_section_of(p, o->first, CATALOG_BASE_SECTION) != NULL,
         .is_frozen = r->object.thaw != BUCKET_READABLE && !o->has[CATALOG_LOST],
+        .lacks_version = strlen(r->object.version) >= sizeof c->at->version,
         .bytes = p->bytes,
         .sections_offset = p->sections_offset,
         .directory_offset = p->directory_offset,
     };
-    memcpy(c->at[c->n - 1].version, r->object.version, BUCKET_VERSION_BYTES);
+    if (!c->at[c->n - 1].lacks_version)
+        strcpy(c->at[c->n - 1].version, r->object.version);
     w->end = o->last;
     w->segment = p->segment[p->segments - 1].range.first;
     return w->stubs != NULL && !o->is_recent

@@ -32,8 +32,10 @@ struct pack_chain_link {
     bool has_base;                   /* it has the state before it, or needs none */
     bool cuts_segment;               /* its segments do not continue those of the link before it */
     bool is_frozen;
-    /* The chain keeps these facts of the object, so that one request can open it again. */
-    char version[BUCKET_VERSION_BYTES];
+    /* The chain keeps these facts of the object, so that one request can open it again. A chain
+     * has many links, so an unusually long version is looked up again instead. */
+    char version[128];
+    bool lacks_version;
     uint64_t bytes, sections_offset, directory_offset;
 };
 

@@ -71,13 +71,13 @@ void pack_chain_release(void *reader) { object_close(reader); }
 static int open_link(const struct pack_chain *c, struct bucket_call *call, struct object_reader *r,
                      const struct pack_chain_link *l, uint64_t offset)
 {
-    const bool is_known = !l->is_frozen && !l->object.has[CATALOG_LOST];
+    const bool is_known = !l->is_frozen && !l->object.has[CATALOG_LOST] && !l->lacks_version;
     struct bucket_object known = { .bytes = l->bytes };
     int e;
 
     assert(offset < l->bytes);
     catalog_name(&l->object, CATALOG_PACK, known.name);
-    memcpy(known.version, l->version, sizeof known.version);
+    strcpy(known.version, l->version);
     e = object_open_with_end(r, c->bucket, call, c->ring, &l->object, is_known ? &known : NULL,
                              l->bytes - offset);
     if (is_known && (e == -ENOMEDIUM || e == -ENOENT)) {

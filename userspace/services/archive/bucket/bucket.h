@@ -26,7 +26,7 @@
 #include "config/config_bucket.h"
 
 #define BUCKET_NAME_BYTES    160u
-#define BUCKET_VERSION_BYTES 128u
+#define BUCKET_VERSION_BYTES 1025u /* S3 allows 1,024 */
 #define BUCKET_WHY_BYTES     512u
 #define BUCKET_ATTEMPTS      5u
 

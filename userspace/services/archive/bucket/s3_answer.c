@@ -107,8 +107,10 @@ static bool is_named(const struct element *e, const char *name)
     return strcmp(e->name, name) == 0;
 }
 
-/* Returns the root, for tree_free(). NULL: the answer is malformed, or has another root. */
-static struct element *tree_read(const char *text, size_t bytes, const char *name)
+/* Returns the root, for tree_free(). NULL: the answer is malformed, or has another root. Unless the
+ * text must be whole, elements may lack their ends, and have 0 there. */
+static struct element *tree_read_some(const char *text, size_t bytes, const char *name,
+                                      bool is_whole)
 {
     struct reading r = { .parser = bytes <= INT_MAX ? XML_ParserCreate("UTF-8") : NULL };
 
@@ -118,13 +120,18 @@ static struct element *tree_read(const char *text, size_t bytes, const char *nam
     XML_SetElementHandler(r.parser, on_start, on_end);
     XML_SetCharacterDataHandler(r.parser, on_text);
     XML_SetStartDoctypeDeclHandler(r.parser, on_doctype);
-    if (XML_Parse(r.parser, text, (int)bytes, XML_TRUE) != XML_STATUS_OK ||
+    if (XML_Parse(r.parser, text, (int)bytes, is_whole) != XML_STATUS_OK || r.root == NULL ||
         !is_named(r.root, name)) {
         tree_free(r.root);
         r.root = NULL;
     }
     XML_ParserFree(r.parser);
     return r.root;
+}
+
+static struct element *tree_read(const char *text, size_t bytes, const char *name)
+{
+    return tree_read_some(text, bytes, name, true);
 }
 
 static const struct element *first_child(const struct element *parent)
@@ -180,11 +187,14 @@ static void make_printable(char *text)
 
 int s3_error_read(const char *text, size_t bytes, struct s3_error *ret)
 {
-    struct element *root = tree_read(text, bytes, "Error");
+    struct element *root = tree_read_some(text, bytes, "Error", false);
+    const struct element *last_needed = child_find(root, "Code") ?: root;
 
     *ret = (struct s3_error){ 0 };
-    if (root == NULL)
+    if (last_needed == NULL || last_needed->end == 0) {
+        tree_free(root);
         return -EBADMSG;
+    }
     (void)child_text(root, "Code", ret->code, sizeof ret->code);
     (void)child_text(root, "Message", ret->message, sizeof ret->message);
     tree_free(root);

@@ -19,6 +19,7 @@ struct s3_error {
     char code[48], message[160];
 };
 
+/* The text may be only the beginning of a long answer, if that has the whole code. */
 int s3_error_read(const char *text, size_t bytes, struct s3_error *ret);
 
 /* Where a list goes on. It begins zeroed. */

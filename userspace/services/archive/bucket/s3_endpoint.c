@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "config/config.h"
+#include "net/aws_role.h"
 
 #define LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
@@ -49,8 +50,7 @@ static int origin_make(struct s3 *s, struct bucket_call *c, const struct config_
     bool by_host = config->addressing == CONFIG_ADDRESSING_HOST;
     int scheme_bytes, host_bytes;
 
-    snprintf(amazon, sizeof amazon, "https://s3.%s.amazonaws.com%s", config->region,
-             strncmp(config->region, "cn-", 3) == 0 ? ".cn" : "");
+    snprintf(amazon, sizeof amazon, "https://s3.%s.%s", config->region, aws_domain(config->region));
     scheme_bytes = strncmp(url, "https://", 8) == 0 ? 8 : strncmp(url, "http://", 7) == 0 ? 7 : 0;
     host_bytes = (int)strcspn(url + scheme_bytes, "/");
     if (scheme_bytes == 0 || host_bytes > 260 || strlen(url + scheme_bytes + host_bytes) > 1 ||

@@ -43,7 +43,8 @@ struct exchange {
     char path[4096];
     char body_hash[SIGV4_HASH_BYTES];
     char why[BUCKET_WHY_BYTES];
-    bool is_passing; /* the last failure */
+    char why_old[AWS_WHY_BYTES]; /* why there are no better keys than the connection's */
+    bool is_passing;             /* the last failure */
 };
 
 #define FAIL(x, passing, code, ...)                                                                \
@@ -114,6 +115,7 @@ static long long clock_ahead_s(const struct transfer *t)
 static int denial(struct exchange *x, const char *said)
 {
     const char *code = x->r->error.code;
+    const bool is_old = x->connection->keys.is_overdue;
     const long long ahead_s = clock_ahead_s(&x->connection->transfer);
 
     if (llabs(ahead_s) >= CLOCK_OFF_S_MAX || strcmp(code, "RequestTimeTooSkewed") == 0)
@@ -123,7 +125,8 @@ static int denial(struct exchange *x, const char *said)
                     (llabs(ahead_s) + 30) / 60, ahead_s > 0 ? "ahead of" : "behind");
     aws_credentials_refused(&x->b->s3->provider);
     return FAIL(x, strstr(code, "Token") != NULL || strcmp(code, "InvalidAccessKeyId") == 0,
-                -EACCES, "%s", said);
+                -EACCES, "%s%s%s", said, is_old ? "; the keys are old, because " : "",
+                is_old ? x->why_old : "");
 }
 
 static int refusal(struct exchange *x)
@@ -182,9 +185,8 @@ static int sign(struct exchange *x)
 
     snprintf(url, sizeof url, "%s%s%s%s", s->origin, x->path, request.query != NULL ? "?" : "",
              x->r->query);
-    x->is_passing = false;
-    if (aws_credentials_get(&s->provider, x->c->stop, &k->keys, x->why, sizeof x->why) < 0)
-        return -EACCES;
+    if (aws_credentials_get(&s->provider, x->c->stop, &k->keys, x->why_old, sizeof x->why_old) < 0)
+        return FAIL(x, false, -EACCES, "%s", x->why_old);
     for (unsigned i = 0; i < x->r->headers; i++)
         request.headers[i] = x->r->header[i];
     if (sigv4_sign(&request, &keys, (int64_t)(clock_unix_ns() / NS_PER_S), &k->lines) < 0 ||

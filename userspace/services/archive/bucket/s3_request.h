@@ -13,6 +13,8 @@
 #include "net/aws_credentials.h"
 
 #define S3_HEADERS_MAX 8u
+/* A list names a prefix, a marker of twice that size, and a version. Each byte may be escaped. */
+#define S3_QUERY_BYTES (3 * (3 * S3_KEY_BYTES + BUCKET_VERSION_BYTES) + 256)
 
 struct s3 {
     char origin[400]; /* "https://host:port" */
@@ -31,7 +33,7 @@ struct s3_request {
     const char *method;
     const char *verb; /* for "cannot VERB the object" */
     const char *name; /* NULL: the bucket itself */
-    char query[8192];
+    char query[S3_QUERY_BYTES];
     unsigned headers;
     char header[S3_HEADERS_MAX][CONFIG_BUCKET_TEXT_BYTES + 64];
     const void *body; /* may be NULL */

@@ -52,6 +52,7 @@ struct connection {
     uint32_t tried;          /* a bit for each address that the call has gone to */
     uint64_t used_ns;        /* monotonic */
     struct buffer tokens;    /* that the call has sent, each with a NUL */
+    bool has_overdue_keys;   /* they have signed the call */
     struct transfer_request request;
     char answer[ASL_DATA_BYTES_MAX]; /* only the used pages are ever touched */
 };
@@ -393,6 +394,7 @@ static int add_signed_lines(struct function *f, struct connection *c, struct sig
 
     if (e < 0)
         return e;
+    c->has_overdue_keys = keys.is_overdue;
     buffer_put(&c->tokens, keys.token, strlen(keys.token) + 1);
     c->transfer.lines_failed |= c->tokens.failed;
     r->service = "lambda";
@@ -551,6 +553,10 @@ static struct function_answer answer_of(struct function *f, struct connection *c
                                    "the server answered with HTTP status %ld", reply.status);
     if (reply.status == 403 && f->is->region[0] != '\0')
         aws_credentials_refused(&f->provider);
+    if (reply.status == 403 && c->has_overdue_keys) { /* the call waits for better ones */
+        a.result = FUNCTION_FAILED;
+        a.blame = BLAME_OUTAGE;
+    }
     return a;
 }
 
