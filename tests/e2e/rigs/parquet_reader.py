@@ -111,10 +111,10 @@ def type_of(element):
     return next(name for name, wanted in known.items() if said == wanted)
 
 
-def check_statistics(element, statistics, values, nulls):
+def check_statistics(element, statistics, values, nulls, may_be_old):
     assert statistics[3] == nulls, "the number of nulls"
     nans = sum(map(math.isnan, values)) if element[1] in (FLOAT, DOUBLE) else None
-    assert statistics.get(9) == nans, "the number of NaNs"
+    assert statistics.get(9, nans if may_be_old else None) == nans, "the number of NaNs"
     if not values or nans or element[1] == BYTE_ARRAY and max(len(min(values)), len(max(values))) > 128:
         assert 5 not in statistics and 6 not in statistics
         return
@@ -127,7 +127,7 @@ def check_statistics(element, statistics, values, nulls):
                    for bound, sign in zip(bounds, (-1, 1))), "a zero's sign"
 
 
-def read_chunk(file, meta, path):
+def read_chunk(file, meta, path, may_be_old):
     """The repetition levels, the definition levels, and a value or None for each of them."""
     element, begin = path[-1], file.at
     repeats, defines = sum(e[3] == REPEATED for e in path), sum(e[3] != REQUIRED for e in path)
@@ -152,7 +152,7 @@ def read_chunk(file, meta, path):
         values += ([dictionary[i] for i in page.hybrid(page.take(1)[0], present)] if dictionary
                    else page.plain(element, present))
     assert (file.at - begin, plain_bytes, len(definition)) == (meta[7], meta[6], meta[5])
-    check_statistics(element, meta[12], values, len(definition) - len(values))
+    check_statistics(element, meta[12], values, len(definition) - len(values), may_be_old)
     if element[1] == FIXED:
         values = [Decimal("%de-%d" % (v, element[7])) for v in values]
     elif type_of(element) == "string":
@@ -206,7 +206,8 @@ def notes(data: bytes) -> dict[str, str]:
     return {pair[1].decode(): pair[2].decode() for pair in footer.get(5, [])}
 
 
-def read(data):
+def read(data, may_be_old=False):
+    """A file that release 0.9 may have written need not count its NaNs."""
     assert len(data) >= 12 and data[:4] == data[-4:] == b"PAR1", "it is no whole Parquet file"
     end = len(data) - 8 - int.from_bytes(data[-8:-4], "little")
     footer = Cursor(data, end).thrift()
@@ -222,7 +223,7 @@ def read(data):
     for group in footer[4]:
         metas, begin = (chunk[3] for chunk in group[1]), file.at
         for name, paths in zip(types, fields):
-            chunks = [read_chunk(file, next(metas), path) for path in paths]
+            chunks = [read_chunk(file, next(metas), path, may_be_old) for path in paths]
             is_flat = len(paths[0]) == 1
             rows = chunks[0][2] if is_flat else [join(paths, row) for row in cut([list(zip(*c)) for c in chunks], 0)]
             assert len(rows) == group[3]

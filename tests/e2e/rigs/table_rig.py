@@ -88,7 +88,7 @@ def files(location, get=from_directory):
     for f in entries(metadata(location, get), get):
         path = f["file_path"].decode()
         data = get(path)
-        rows = found[path] = parquet_reader.read(data).rows()
+        rows = found[path] = parquet_reader.read(data, may_be_old=True).rows()
         expect_equal((len(rows), len(data)), (f["record_count"], f["file_size_in_bytes"]), "rows and bytes")
         expect_equal({(r["time_ns"] // DAY_NS, r["type"].encode()) for r in rows}, {tuple(f["partition"].values())},
                      "the partition of " + path)
