@@ -491,7 +491,9 @@ static void sums_add(struct sums *s, const struct message *message, uint32_t par
         const enum kind kind = number < message->fields ? message->kind[number] : KIND_UNKNOWN;
         const uint64_t weight = mix(path_of(parent, number, type));
 
-        if (type == WIRE_LENGTH ? !wire_bytes(&w, &data, &bytes) : !read_number(&w, type, &n))
+        if (type == WIRE_VARINT   ? !wire_varint(&w, &n)
+            : type == WIRE_LENGTH ? !wire_bytes(&w, &data, &bytes)
+                                  : !read_number(&w, type, &n))
             return;
         if (type == WIRE_LENGTH && kind == KIND_LEVELS) {
             const uint32_t side = number == TAG(OrderBook, asks);

@@ -106,7 +106,10 @@ int send_id_check(struct send_events *e, const void *event, size_t bytes)
     }
     const uint64_t name =
         XXH3_64bits_withSeed(f.id.at, f.id.n, XXH3_64bits(f.source.at, f.source.n));
-    const uint64_t values = event_meaning_digest(event, bytes); /* 31.550 is 31.55 */
+    /* 31.550 is 31.55. Readers write no price before the symbol, so one hash covers that part. */
+    const size_t head = f.symbol.n > 0 ? (size_t)(f.symbol.at - f.event.at) + f.symbol.n : 0;
+    const uint64_t values =
+        XXH3_64bits(event, head) + event_meaning_digest(f.event.at + head, bytes - head);
     const uint64_t *older = digest_map_find(&e->older_ids, name);
     uint64_t *contents = digest_map_add(&e->own_ids, name);
 
