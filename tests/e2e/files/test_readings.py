@@ -83,6 +83,8 @@ QUOTES = "Time,Symbol,Bid,Bid Size,Ask,Ask Size"
 # These are read alike from a table and from JSON.
 CASES: dict[str, Case] = {
     "size: negative sales": Case(sides("BUY,5", "SELL,-3", "Sell,-0.5", "SELL,(2)"), "", "size", [5, 3, 0.5, 2]),
+    "size: sales in brackets": Case(sides("BUY,5", "SELL,(3)"), "", "size", [5, 3]),
+    "size: sales with a typographic minus": Case(sides("BUY,5", "SELL,\u22123"), "", "size", [5, 3]),
     "size: a negative sale among others": Case(sides("SELL,-3", "BUY,5", "SELL,3"), "", "size", [3, 5, 3],
                                                "negative; --signed-sizes", "--signed-sizes"),
     "size: signs in place of sides": Case(sides("BOT,5", "SLD,-3").replace("Side", "Way"), "", "aggressor",

@@ -270,7 +270,9 @@ static void placeholders_print(FILE *out, const struct plan *p)
 /* As sign_take() in read_csv.c. A negative size that fits no case is refused. */
 static void signs_print(FILE *out, const struct plan *p)
 {
-    static const char *const spellings[][2] = { { "-*", "-{size}" }, { "(*)", "({size})" } };
+    static const char *const spellings[][2] = { { "-*", "-{size}" },
+                                                { "\u2212*", "\u2212{size}" },
+                                                { "(*)", "({size})" } };
     static const char *const sales[] = { TABLE_SALE_WORDS };
     const struct survey_column *size = plan_column(p, "size"), *side = plan_column(p, "aggressor");
 

@@ -203,10 +203,9 @@ void plan_signs_settle(struct plan *p, struct layout *l)
     unsigned negative = 0, positive = 0;
     struct survey_walk w;
 
-    if (p->options.signed_sizes || size == NULL || side == NULL ||
-        (size->kinds & SURVEY_NOT_POSITIVE) == 0)
+    if (p->options.signed_sizes || size == NULL || side == NULL)
         return;
-    for (survey_walk_init(&w, &p->survey, l); survey_walk_next(&w);) {
+    for (survey_walk_init(&w, &p->survey, l); positive == 0 && survey_walk_next(&w);) {
         survey_walk_text(&w, side, text);
         if (!table_side_is_sale(text))
             continue;
