@@ -345,7 +345,7 @@ static int read_choice(const struct gaps_options *o, const char *verb,
     if (w->args > 1 && !cli_number(w->arg[1], UINT64_MAX, &ret->first)) {
         if (strchr(w->arg[1], ':') == NULL)
             return cli_usage("'%s' is not the number of a batch", w->arg[1]);
-        const int rc = times_from(&(struct times_source){ o->zone, &o->common, .changes = true })
+        const int rc = times_from(&(struct times_source){ .zone = o->zone, .common = &o->common })
                            ?: times_read_past(verb, w->arg[1], false, clock_unix_ns(), &ret->first);
 
         if (rc != CLI_OK)

@@ -24,16 +24,11 @@ DATE_DOUBTS = {
     "ambiguous-date": "a daily bar was chosen by its timestamp, which may be the next day's midnight further east",
     "unread-date": "archived bars of the hours before a date were not read, and may include daily bars",
 }
-NEW_YORK_TIME = ("a time without a zone is read as New York time until the upgrade is finished; give time_zone, or set "
-                 "the cluster's time.zone then")
 BAR_WARNINGS = {
     "stored-bars-left-out": "stored bars were left out, because bars of this length cannot be made of them; ask for a "
                             "multiple of their length, or give type='trade'",
     "unchecked": "these bars are unchecked, because an earlier release has summed up some of their trades: they may "
                  "count a trade twice, mix currencies or ignore sale conditions; vwap=True checks every trade",
-    "conditions-ignored": "trades with special sale conditions have counted in full, which is refused once the upgrade "
-                          "is finished; give conditions='cta', 'utp' or 'none'",
-    "sources-added": "stored bars of several sources were added up, so a volume may count twice; source= chooses one",
     "utc-days": "these bars have the days of UTC, because no time zone is chosen; give time_zone or session, or set "
                 "the cluster's time.zone",
     "day-twice": "one source has two stored bars for the same day, as after two loads with different time zones, so a "
@@ -162,15 +157,13 @@ class Answer:
                 advice = f"drop the events after {back}, and continue there" if back else "begin again"
                 warnings.warn(f"a forced failover may have replaced events: if you began to read before it, {advice}; "
                               "if you began after it, nothing is missing", GapWarning, 4)
-            codes = response.getheader("Sluice-Warnings") or response.getheader("Sluice-Warning") or ""
+            codes = response.getheader("Sluice-Warnings", "")
             for code in codes.split(", "):
                 if doubt := DATE_DOUBTS.get(code):
                     warnings.warn(f"{doubt}; give the daily bars' time_zone, or add 00:00 to the dates", DateWarning, 4)
                 if code == "withdrawn":
                     warnings.warn("the answer needs withdrawn events that are not replaced: see `sluice withdraw list`",
                                   GapWarning, 4)
-                if code == "new-york-time":
-                    warnings.warn(NEW_YORK_TIME, DateWarning, 4)
                 if code in BAR_WARNINGS:
                     warnings.warn(BAR_WARNINGS[code], BarWarning, 4)
             lag = response.getheader("Sluice-Lag-Ms", "0")
@@ -247,7 +240,7 @@ class Answer:
 
 
 def cluster_zone(cluster: Cluster, time: str) -> str:
-    """Returns the zone for a time without one. A node lists no `time.zone` until the upgrade to 0.9 is finished."""
+    """Returns the zone for a time without one."""
     refusal = f"{time!r} has no time zone: give time_zone="
     answer = Answer(cluster, "/settings", [], False)
     answer._target = "/settings"
@@ -256,9 +249,6 @@ def cluster_zone(cluster: Cluster, time: str) -> str:
             settings = {line["key"]: line["value"] for line in json.load(response)["settings"]}
     except (Error, OSError, http.client.HTTPException) as e:
         raise RequestError(f"{refusal}, because the cluster's time.zone cannot be read over HTTP: {e}") from None
-    if "time.zone" not in settings:
-        warnings.warn(NEW_YORK_TIME, DateWarning, 4)
-        return "America/New_York"
     if not settings["time.zone"]:
         raise RequestError(f"{refusal}, or choose the cluster's zone with `sluice config set time.zone ZONE`")
     return str(settings["time.zone"])

@@ -129,8 +129,7 @@ class CutWarning(UserWarning):
 
 
 class DateWarning(UserWarning):
-    """A daily bar at an end of the range may be missing, or be that of another date. Or a time without a zone was
-    read as New York's, because an upgrade is not finished."""
+    """A daily bar at an end of the range may be missing, or be that of another date."""
 
 
 class MisfitWarning(UserWarning):

@@ -9,11 +9,13 @@
 
 #include "config/settings/settings_internal.h"
 
-static const char *const words[CONDITIONS_NOT_LISTED] = { "", "none", "cta", "utp" };
+#define WORDS (CONDITIONS_UTP + 1u)
+
+static const char *const words[WORDS] = { "", "none", "cta", "utp" };
 
 const char *settings_conditions_name(enum bars_conditions c)
 {
-    assert(c < CONDITIONS_NOT_LISTED);
+    assert(c < WORDS);
     return words[c];
 }
 
@@ -22,7 +24,7 @@ int settings_set_conditions(struct settings *s, const struct settings_family *f,
 {
     unsigned number;
 
-    if (settings_read_word(c->value, words, CONDITIONS_NOT_LISTED, &number) < 0)
+    if (settings_read_word(c->value, words, WORDS, &number) < 0)
         return REFUSE(c->error, "%s must be cta, utp or none, not \"%.40s\"", c->key, c->value);
     s->bars_conditions = number;
     return 0;
@@ -43,6 +45,6 @@ void settings_conditions_take(enum bars_conditions *c, const char *key, const ch
     unsigned number;
 
     if (strcmp(key, SETTINGS_CONDITIONS_KEY) == 0 &&
-        settings_read_word(value, words, CONDITIONS_NOT_LISTED, &number) == 0)
+        settings_read_word(value, words, WORDS, &number) == 0)
         *c = number;
 }

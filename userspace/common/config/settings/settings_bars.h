@@ -1,7 +1,6 @@
 /*
  * settings_bars.h - the setting bars.conditions: the table of sale conditions for queries that name
- * none. It has no default. Until the upgrade to 0.9 is finished, it cannot be set, and a node does
- * not list it.
+ * none. It has no default.
  *
  * Thread:  any; nothing is allocated.
  */
@@ -15,7 +14,6 @@ enum bars_conditions {
     CONDITIONS_NONE,
     CONDITIONS_CTA,
     CONDITIONS_UTP,
-    CONDITIONS_NOT_LISTED, /* the upgrade is not finished */
 };
 
 /* The setting's value as it is written. */

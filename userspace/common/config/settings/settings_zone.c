@@ -41,8 +41,6 @@ void settings_list_zone(const struct settings *s, const struct settings_family *
 
 void settings_zone_take(struct cluster_zone *z, const char *key, const char *value)
 {
-    if (strcmp(key, SETTINGS_ZONE_KEY) != 0)
-        return;
-    snprintf(z->name, sizeof z->name, "%s", value);
-    z->is_assumed = false;
+    if (strcmp(key, SETTINGS_ZONE_KEY) == 0)
+        snprintf(z->name, sizeof z->name, "%s", value);
 }

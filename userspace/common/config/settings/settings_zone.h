@@ -1,9 +1,7 @@
 /*
  * settings_zone.h - the zone in which a cluster reads times that have none.
  *
- * It is the setting time.zone, which has no default. Until the upgrade to 0.9 is finished, that
- * setting cannot be set, and a node does not list it, just as a node of 0.8 does not. Queries then
- * use New York, as 0.8 did.
+ * It is the setting time.zone, which has no default.
  *
  * Thread:  any; nothing is allocated.
  */
@@ -19,11 +17,9 @@
 
 struct cluster_zone {
     char name[SETTINGS_VALUE_BYTES]; /* "": nobody has chosen one */
-    bool is_assumed;                 /* the upgrade is not finished */
 };
-#define CLUSTER_ZONE_ASSUMED ((struct cluster_zone){ "America/New_York", true })
 
-/* Takes one line of a node's settings. *z begins as CLUSTER_ZONE_ASSUMED. */
+/* Takes one line of a node's settings, and ignores those of other keys. */
 void settings_zone_take(struct cluster_zone *z, const char *key, const char *value);
 
 #endif

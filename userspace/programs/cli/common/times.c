@@ -14,7 +14,7 @@
 
 static struct times_source source;
 static struct {
-    bool is_known, has_warned;
+    bool is_known;
     struct cluster_zone of;
     struct zone *zone; /* NULL: there is none */
 } found;
@@ -49,7 +49,7 @@ static int take_setting(void *zone, const sluice_v1_SettingEntry *e)
 
 static int find_zone(void)
 {
-    struct cluster_zone of = CLUSTER_ZONE_ASSUMED;
+    struct cluster_zone of = { 0 };
     char error[ZONE_ERROR_BYTES];
     int rc;
 
@@ -67,7 +67,7 @@ static int find_zone(void)
     return CLI_OK;
 }
 
-/* Finds the zone for a time that has none, and decides whether it may be used. */
+/* Finds the zone for a time that has none, or refuses the time. */
 static int need_zone(const char *option, const char *text)
 {
     const int rc = find_zone();
@@ -79,17 +79,6 @@ static int need_zone(const char *option, const char *text)
             "--%s: '%.60s' has no time zone: give --time-zone ZONE, " SETTINGS_ZONE_ADVICE "%s",
             option, text,
             source.dir != NULL ? ". The log that is read here lacks that setting" : "");
-    if (found.of.is_assumed && source.changes)
-        return cli_usage(
-            "--%s: '%.60s' has no time zone: give --time-zone ZONE. The setting " SETTINGS_ZONE_KEY
-            " cannot be set until the upgrade is finished",
-            option, text);
-    if (found.of.is_assumed && !found.has_warned)
-        fprintf(stderr,
-                "sluice: warning: '%.60s' is read as New York time (%s) until the upgrade is "
-                "finished. Give --time-zone, or set " SETTINGS_ZONE_KEY " then\n",
-                text, found.of.name);
-    found.has_warned = true;
     return CLI_OK;
 }
 
@@ -148,8 +137,8 @@ int times_chosen_zone(const struct zone **ret, const char **ret_name)
 {
     const int rc = find_zone();
 
-    *ret = found.of.is_assumed ? NULL : found.zone;
-    *ret_name = found.of.is_assumed ? "" : found.of.name;
+    *ret = found.zone;
+    *ret_name = found.of.name;
     return rc;
 }
 
@@ -163,7 +152,7 @@ const char *times_text(char ret[TIMES_TEXT_BYTES], uint64_t unix_ns)
     if (source.common != NULL && source.dir == NULL)
         (void)find_zone();
     cli_kept_error = kept_error;
-    if (found.zone != NULL && !found.of.is_assumed && unix_ns / NS_PER_S > DAY_S)
+    if (found.zone != NULL && unix_ns / NS_PER_S > DAY_S)
         offset_ns = zone_offset_s(found.zone, (int64_t)(unix_ns / NS_PER_S)) * (int64_t)NS_PER_S;
     cli_time(utc, unix_ns);
     if (offset_ns == 0)

@@ -23,7 +23,6 @@
 struct times_source {
     const char *zone; /* of --time-zone; NULL: not given */
     const struct cli_options *common;
-    bool changes; /* the command deletes or moves something, so no zone is assumed for it */
     /* Finds the cluster's zone in `dir` instead of asking a node, unless that is NULL. */
     const char *dir;
     int (*read_dir)(const struct times_source *source, struct cluster_zone *ret);

@@ -20,7 +20,6 @@
 #include "cluster/log/record.h"
 #include "cluster/read/sealed.h"
 #include "cluster/snapshot/checkpoint.h"
-#include "cluster/wire/peer_frame.h"
 #include "query/engine/parts.h"
 #include "query/index/state.h"
 #include "schema/schemas.h"
@@ -62,7 +61,6 @@ struct known {
     struct withdrawn *list;
     char zone[SETTINGS_VALUE_BYTES];
     enum bars_conditions conditions;
-    sluice_v1_Genesis genesis; /* has the version of the last finished upgrade */
     uint64_t begins;
     struct cluster_gaps *gaps;   /* borrowed; NULL: they are not wanted */
     struct cluster_rules *rules; /* the same; only their schemas are complete */
@@ -110,7 +108,6 @@ static void take_state(struct known *at, struct cluster_checkpoint *k)
             gaps_copy(at->gaps, &k->gaps);
         if (at->rules != NULL)
             rules_copy(at->rules, &k->rules);
-        at->genesis = k->message.genesis;
         for (uint32_t i = 0; i < k->settings; i++)
             take_query_setting(at, &k->setting[i]);
     }
@@ -204,15 +201,6 @@ static int take_setting(struct known *at, const struct log_record *r, const void
     return withdrawn_replace(&at->list, &change, r->index) == -ENOMEM ? -ENOMEM : 0;
 }
 
-static int take_genesis(struct known *at, const struct log_record *r, const void *payload)
-{
-    pb_istream_t in = pb_istream_from_buffer(payload, r->payload_bytes);
-
-    return pb_decode_ex(&in, sluice_v1_Genesis_fields, &at->genesis, PB_DECODE_NULLTERMINATED)
-               ? 0
-               : -EBADMSG;
-}
-
 static int take_begins(struct known *at, const struct log_record *r, const void *payload)
 {
     pb_istream_t in = pb_istream_from_buffer(payload, r->payload_bytes);
@@ -243,10 +231,6 @@ static int take_records(struct known *at, struct log_reader *reader, uint64_t la
             e = take_begins(at, &record, payload);
         if (e == 0 && record.type == LOG_SETTING)
             e = take_setting(at, &record, payload);
-        if (e == 0 && record.type == LOG_GENESIS)
-            e = take_genesis(at, &record, payload);
-        if (e == 0)
-            version_fold(&at->genesis, &record, payload);
     }
     return e;
 }
@@ -316,9 +300,7 @@ int state_dir_zone(const char *log, uint64_t last, struct cluster_zone *ret)
     free(at.list);
     if (e < 0)
         return e;
-    *ret = CLUSTER_ZONE_ASSUMED;
-    if (at.genesis.version >= PEER_VERSION_DEFAULTS)
-        settings_zone_take(ret, SETTINGS_ZONE_KEY, at.zone);
+    settings_zone_take(ret, SETTINGS_ZONE_KEY, at.zone);
     return 0;
 }
 
@@ -329,7 +311,7 @@ int state_dir_conditions(const char *log, uint64_t last, enum bars_conditions *r
 
     free(at.list);
     if (e == 0)
-        *ret = at.genesis.version >= PEER_VERSION_DEFAULTS ? at.conditions : CONDITIONS_NOT_LISTED;
+        *ret = at.conditions;
     return e;
 }
 

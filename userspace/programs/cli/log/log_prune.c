@@ -137,7 +137,7 @@ int prune_run(const struct cli_options *common, const struct prune_options *o)
         return confirm_clock(common, o);
     if (o->before == NULL)
         return cli_usage("--before says what to remove");
-    rc = times_from(&(struct times_source){ o->zone, common, .changes = true })
+    rc = times_from(&(struct times_source){ .zone = o->zone, .common = common })
              ?: read_point(o, &r.prune);
     if (rc == CLI_OK && !o->dry_run && !o->yes)
         rc = ask(common, &r);

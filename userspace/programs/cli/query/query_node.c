@@ -117,19 +117,6 @@ static void tell_lag(const sluice_v1_QueryEnd *end)
                 (double)end->lag_ns / NS_PER_S);
 }
 
-/* Should the node have applied cancels and corrections to the rows or counts? */
-static bool wants_standing_trades(const sluice_v1_QueryRequest *r)
-{
-    bool has_trades = r->types_count == 0;
-
-    for (pb_size_t i = 0; i < r->types_count; i++)
-        has_trades |= r->types[i] == sluice_v1_EventType_TRADE;
-    return has_trades && !r->as_sent && !r->log_order &&
-           r->what < sluice_v1_QueryRequest_What_BARS &&
-           r->market != sluice_v1_QueryRequest_Market_LATEST &&
-           r->market != sluice_v1_QueryRequest_Market_BOOK;
-}
-
 static int on_response(void *arg, const struct admin_response *response)
 {
     struct reading *r = arg;
@@ -207,13 +194,6 @@ int query_node(struct query_options *o)
     o->events = r.end.events;
     if (rc == CLI_OK)
         tell_lag(&r.end);
-    if (o->request.what == sluice_v1_QueryRequest_What_BARS && !r.end.checks_bars &&
-        r.end.events > 0)
-        r.end.bar_warnings |= 1u << BARS_UNCHECKED;
-    if (rc == CLI_OK && wants_standing_trades(&o->request) && !r.end.knows_as_sent)
-        fputs("sluice: warning: the node runs an earlier release, which does not apply cancels and "
-              "corrections\n",
-              stderr);
     if (r.end.warning[0] != '\0' && !o->handles_doubt)
         fprintf(stderr, "sluice: warning: %s\n", r.end.warning);
     return rc == CLI_OK || r.result > 0 ? query_ended(o, &r.end, r.is_written) : rc;

@@ -578,7 +578,7 @@ static void warn_of_events_left(const char *from)
 
 static int run(struct restore *o)
 {
-    const struct times_source source = { o->zone, &o->common, true, o->from, zone_dir_read_apart };
+    const struct times_source source = { o->zone, &o->common, o->from, zone_dir_read_apart };
     int rc = o->at != NULL
                  ? times_from(&source) ?: times_read_point("at", o->at, clock_unix_ns(), &o->point)
                  : CLI_OK;

@@ -27,7 +27,7 @@ static int read_from(const struct rule_options *o, sluice_v1_RuleRequest *r)
     if (ingestion_id_parse(&id, o->from) == 0)
         snprintf(r->event, sizeof r->event, "%s", o->from);
     else if (!r->from_now && !r->from_first)
-        return times_from(&(struct times_source){ o->zone, &o->common, .changes = true })
+        return times_from(&(struct times_source){ .zone = o->zone, .common = &o->common })
                    ?: times_read_past("from", o->from, true, clock_unix_ns(), &r->from_time_ns);
     return CLI_OK;
 }

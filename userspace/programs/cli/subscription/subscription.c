@@ -296,7 +296,7 @@ static int read_place(const struct subscription_options *o, sluice_v1_Subscripti
         snprintf(ret->after, sizeof ret->after, "%s", o->to);
         return CLI_OK;
     }
-    return times_from(&(struct times_source){ o->zone, &o->common, .changes = true })
+    return times_from(&(struct times_source){ .zone = o->zone, .common = &o->common })
                ?: times_read_past("to", o->to, false, clock_unix_ns(), &ret->from_time_ns);
 }
 

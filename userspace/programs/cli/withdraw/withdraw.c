@@ -380,7 +380,7 @@ static int read_times(const struct withdraw_options *o, sluice_v1_WithdrawalScop
 
     if (o->zone == NULL && (is_date(o->from) || is_date(o->to)))
         return cli_usage("a date needs --time-zone: give the zone in which the events were loaded");
-    rc = times_from(&(struct times_source){ o->zone, &o->common, .changes = true })
+    rc = times_from(&(struct times_source){ .zone = o->zone, .common = &o->common })
              ?: times_read("from", o->from, now_ns, &s->from_ns)
              ?: times_read("to", o->to, now_ns, &s->to_ns);
     if (rc == CLI_OK && o->to != NULL && s->from_ns >= s->to_ns)

@@ -481,7 +481,7 @@ static int take_conditions(void *conditions, const sluice_v1_SettingEntry *e)
 
 static int read_conditions(void *p, enum bars_conditions *ret)
 {
-    *ret = CONDITIONS_NOT_LISTED;
+    *ret = CONDITIONS_NOT_SET;
     return pipeline_list_settings(p, false, take_conditions, ret);
 }
 

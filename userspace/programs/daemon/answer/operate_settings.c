@@ -55,10 +55,8 @@ static void settings_line(void *arg, const struct setting_line *line)
     snprintf(entry.key, sizeof entry.key, "%s", line->key);
     snprintf(entry.value, sizeof entry.value, "%s", line->value);
     entry.is_default = strcmp(line->value, line->value_default) == 0;
-    if (strcmp(line->key, SETTINGS_ZONE_KEY) == 0 && !pipeline_zone_list(e->call->p, entry.value))
-        return;
-    if (strcmp(line->key, SETTINGS_CONDITIONS_KEY) == 0 && !pipeline_has_new_defaults(e->call->p))
-        return;
+    if (strcmp(line->key, SETTINGS_ZONE_KEY) == 0)
+        pipeline_zone_list(e->call->p, entry.value);
     for (size_t i = e->call->n; i > 0; i--) {
         const sluice_v1_Setting *h = &e->call->history[i - 1];
 

@@ -35,8 +35,7 @@ int pipeline_zone_step(void *arg, struct job *j)
     sluice_v1_SettingEntry done;
     int e;
 
-    if (!cluster_writes(p->cluster, PEER_VERSION_DEFAULTS) ||
-        cluster_call(p->cluster, read_setting, &stored) < 0 || strcmp(stored.zone, wanted) == 0)
+    if (cluster_call(p->cluster, read_setting, &stored) < 0 || strcmp(stored.zone, wanted) == 0)
         return 0;
     if (stored.zone[0] != '\0')
         return job_fail(j, -EEXIST,

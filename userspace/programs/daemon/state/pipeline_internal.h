@@ -223,16 +223,13 @@ void keeper_close_ledger(struct pipeline *p);
 /* pipeline_founders.c. The step of a job; arg is the pipeline. */
 int pipeline_founders_step(void *arg, struct job *j);
 
-/* False while the upgrade to 0.9 is not finished, so that its settings cannot be set. */
-bool pipeline_has_new_defaults(struct pipeline *p);
 /* pipeline_zone.c. The job of pipeline_zone_copy.c runs if time.zone is to become the setting. */
 bool pipeline_zone_is_copied(const struct config *config);
 int pipeline_zone_step(void *arg, struct job *j);
 /* Refuses a new value of the setting that this node does not know as a zone. */
 int pipeline_zone_check(const char *name, char sentence[LOG_ERROR_BYTES]);
-/* Replaces an empty value of the setting with the configuration's. Returns false if the setting is
- * not listed (settings_zone.h). */
-bool pipeline_zone_list(struct pipeline *p, char value[SETTINGS_VALUE_BYTES]);
+/* Replaces an empty value of the setting with the configuration's. */
+void pipeline_zone_list(struct pipeline *p, char value[SETTINGS_VALUE_BYTES]);
 
 /* pipeline_removals.c. Before a client is served, the other members get a moment to say what they
  * have removed. The job then keeps asking them. */

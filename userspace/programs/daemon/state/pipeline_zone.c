@@ -7,7 +7,6 @@
 
 #include "base/text_fault.h"
 #include "base/time/zone.h"
-#include "cluster/wire/peer_frame.h"
 #include "daemon/state/pipeline_internal.h"
 
 static bool is_local(const struct config *config)
@@ -20,28 +19,15 @@ bool pipeline_zone_is_copied(const struct config *config)
     return config->time.zone[0] != '\0' && !is_local(config);
 }
 
-bool pipeline_has_new_defaults(struct pipeline *p)
-{
-    static const uint8_t no_cluster[16];
-    struct cluster_status status;
-
-    cluster_status(p->cluster, &status);
-    return cluster_writes(p->cluster, PEER_VERSION_DEFAULTS) ||
-           memcmp(status.cluster_id, no_cluster, sizeof no_cluster) == 0;
-}
-
-bool pipeline_zone_list(struct pipeline *p, char value[SETTINGS_VALUE_BYTES])
+void pipeline_zone_list(struct pipeline *p, char value[SETTINGS_VALUE_BYTES])
 {
     static_assert(sizeof p->config->time.zone == SETTINGS_VALUE_BYTES &&
                       ZONE_NAME_BYTES <= SETTINGS_VALUE_BYTES,
                   "both fit");
-    if (!pipeline_has_new_defaults(p))
-        return false;
     if (value[0] == '\0' && is_local(p->config))
         zone_machine_name(value);
     else if (value[0] == '\0')
         strcpy(value, p->config->time.zone);
-    return true;
 }
 
 int pipeline_zone_check(const char *name, char sentence[LOG_ERROR_BYTES])

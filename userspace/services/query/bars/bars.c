@@ -28,9 +28,6 @@ const struct bar_warning_text bar_warning_texts[BAR_WARNINGS] = {
                                "stored bars were left out, because bars of this length cannot be "
                                "made of them; "
                                "ask for a multiple of their length, or give --type trade" },
-    [BARS_SOURCES_ADDED] = { "sources-added",
-                             "stored bars of several sources were added up, so a volume may count "
-                             "twice; --source chooses one" },
     [BARS_UTC_DAYS] = { "utc-days",
                         "these bars have the days of UTC, because no time zone is chosen; give "
                         "--time-zone or --session, or set the cluster's time.zone" },
@@ -39,12 +36,8 @@ const struct bar_warning_text bar_warning_texts[BAR_WARNINGS] = {
                                       "twice; withdraw the wrong load" },
     [BARS_UNCHECKED] = { "unchecked", "these bars are unchecked, because an earlier release has "
                                       "summed up some of their trades: they may count a trade "
-                                      "twice, mix currencies or ignore sale conditions; on an "
-                                      "upgraded node, --vwap reads and checks every trade" },
-    [BARS_CONDITIONS_IGNORED] = { "conditions-ignored",
-                                  "trades with special sale conditions have counted in full, which "
-                                  "is refused once the upgrade is finished; give --conditions cta, "
-                                  "utp or none" },
+                                      "twice, mix currencies or ignore sale conditions; --vwap "
+                                      "reads and checks every trade" },
 };
 
 struct bars {
@@ -245,8 +238,8 @@ static int make(struct making *m)
     return e ?: bar_set_end(&m->set, &m->symbols);
 }
 
-/* Refuses days of UTC that nobody has chosen if their midnight divides a symbol's hours of trading.
- * Until the upgrade is finished, the cluster can have no zone, and the warning has to do. */
+/* Refuses days of UTC that nobody has chosen if their midnight divides a symbol's hours of
+ * trading. */
 static int check_days(struct making *m)
 {
     char time[TEXT_TIME_BYTES_MAX];
@@ -258,8 +251,6 @@ static int check_days(struct making *m)
             a->symbol != b->symbol || !a->has_open_close || !b->has_open_close ||
             b->open.ns - a->close.ns >= PAUSE_NS_MIN)
             continue;
-        if (making_read_setting(m) == 0 && m->chosen == CONDITIONS_NOT_LISTED)
-            return 0;
         text_time_put(time, b->time_ns);
         return REFUSE(m,
                       "%s trades on both sides of %.19sZ, so these bars depend on the time zone: "

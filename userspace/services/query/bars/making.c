@@ -171,7 +171,8 @@ void making_seek(struct making *m, const struct calendar *c, uint64_t ns)
     m->period_calendar = c;
 }
 
-int making_read_setting(struct making *m)
+/* Finds m->chosen, once. Returns 0, or an error with a sentence. */
+static int read_setting(struct making *m)
 {
     const int e = m->knows_setting || m->setting.read == NULL
                       ? 0
@@ -187,7 +188,7 @@ int making_read_setting(struct making *m)
 
 int making_conditions(struct making *m)
 {
-    const int e = m->asks_conditions ? making_read_setting(m) : 0;
+    const int e = m->asks_conditions ? read_setting(m) : 0;
 
     if (e < 0 || !m->asks_conditions)
         return e;

@@ -194,8 +194,6 @@ static inline void making_period(struct making *m, const struct calendar *c, uin
         making_seek(m, c, ns);
 }
 
-/* Finds m->chosen, once. Returns 0, or an error with a sentence. */
-int making_read_setting(struct making *m);
 /* For trades that may have special sale conditions. Returns 0 if they need no look, 1 if nobody has
  * chosen what they mean, or an error. -ERESTART: the query has to begin again with m->chosen. */
 int making_conditions(struct making *m);

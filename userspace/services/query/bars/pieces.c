@@ -61,7 +61,7 @@ static bool needs_check(const struct pieces *p, const struct making *m, const st
 {
     const uint64_t bars = MIN(p->surveyed_bars, m->request->limit ?: UINT64_MAX);
 
-    return o->has_stored || (o->warnings & ~m->result->bar_warnings) != 0 ||
+    return o->has_stored || o->lacks_conditions || (o->warnings & ~m->result->bar_warnings) != 0 ||
            (o->may_be_refused && bars <= BARS_CHECKED);
 }
 

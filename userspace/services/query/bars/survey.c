@@ -40,6 +40,7 @@ void outlook_add(struct outlook *sum, const struct outlook *more)
     sum->warnings |= more->warnings;
     sum->has_stored |= more->has_stored;
     sum->has_rivals |= more->has_rivals;
+    sum->lacks_conditions |= more->lacks_conditions;
     sum->may_be_refused |= more->may_be_refused;
 }
 
@@ -137,8 +138,7 @@ static int take_trades(const struct surveying *y, struct surveyed *s, const stru
 {
     const int is_open = kind->is_special ? are_conditions_open(y->making) : 0;
 
-    if (is_open > 0) /* if it is not a warning, it is the most common refusal */
-        s->outlook.warnings |= 1u << BARS_CONDITIONS_IGNORED;
+    s->outlook.lacks_conditions |= is_open > 0;
     s->source = s->source ?: kind->source;
     s->currency = s->currency ?: kind->currency;
     s->outlook.has_rivals |= s->source != kind->source && y->making->query.sources == 0;
@@ -202,8 +202,6 @@ static int take_old_index(struct surveying *y)
     const int e = making_conditions(m);
 
     y->common.may_be_refused = true;
-    if (e == 1 && m->chosen == CONDITIONS_NOT_LISTED)
-        y->common.warnings |= 1u << BARS_CONDITIONS_IGNORED;
     if (e != -ERESTART && part_has_frames(y->part->part) && m->periods.length_s % 60 == 0 &&
         !m->request->bar_vwap && m->request->bar_conditions[0] == '\0' && m->query.match == NULL)
         y->common.warnings |= 1u << BARS_UNCHECKED;

@@ -18,6 +18,7 @@ struct outlook {
     uint32_t warnings;       /* that its trades may get: a bit for each enum bar_warning */
     bool has_stored;         /* bars, of which the indexes tell nothing more */
     bool has_rivals;         /* perhaps: it has several sources */
+    bool lacks_conditions;   /* it has special trades, and no table is chosen: a common refusal */
     bool may_be_refused;
 };
 

@@ -99,10 +99,6 @@ static int decide_conditions(struct making *m, const struct detail *d, uint64_t 
 
     if (e <= 0)
         return e;
-    if (m->chosen == CONDITIONS_NOT_LISTED) {
-        m->asks_conditions = false;
-        return 0;
-    }
     text_time_put(time, ns);
     return text_refuse(
         m->error, MAKING_ERROR_BYTES,
@@ -568,7 +564,6 @@ static int add_again(struct adding *a)
 int ticks_add(struct making *m)
 {
     const uint32_t stales = m->stales;
-    const bool asked_conditions = m->asks_conditions;
     struct adding a = {
         .making = m,
         .minutes_suffice = m->query.type[0] == sluice_v1_EventType_TRADE &&
@@ -595,8 +590,6 @@ int ticks_add(struct making *m)
     }
     if (e == 0 && m->stales > stales)
         e = add_again(&a);
-    if (asked_conditions && !m->asks_conditions && m->chosen == CONDITIONS_NOT_LISTED)
-        making_warn(m, BARS_CONDITIONS_IGNORED);
     row_kinds_fini(&a.kinds);
     unpacked_put(a.patch);
     return e;

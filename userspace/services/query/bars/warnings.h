@@ -9,11 +9,9 @@
 /* The numbers of the bits in QueryEnd.bar_warnings, so a new warning goes at the end. */
 enum bar_warning {
     BARS_STORED_LEFT_OUT,
-    BARS_SOURCES_ADDED, /* only nodes of 0.8 send it */
-    BARS_UTC_DAYS,
+    BARS_UTC_DAYS = 2, /* 1 is not used */
     BARS_DAY_TWICE,
     BARS_UNCHECKED,
-    BARS_CONDITIONS_IGNORED,
     BAR_WARNINGS
 };
 

@@ -46,7 +46,7 @@ struct reading {
     enum event_shape shape;
     enum time_form times;
     uint32_t timeout_s, lag_s_max, heartbeat_s, decimals;
-    bool verbatim, barrier, allows_doubt, has_limit, has_all_others, assumes_zone;
+    bool verbatim, barrier, allows_doubt, has_limit, has_all_others;
     char *error;
     char values[HTTP_HEAD_BYTES_MAX];
 };
@@ -311,7 +311,7 @@ static int find_cluster_zone(struct reading *r, struct cluster_zone *ret)
 {
     const struct admin_source *node = r->with->node;
 
-    *ret = node != NULL ? CLUSTER_ZONE_ASSUMED : (struct cluster_zone){ 0 };
+    *ret = (struct cluster_zone){ 0 };
     if (node != NULL && node->settings(node->arg, false, take_setting, ret) < 0)
         return REFUSE(r->error, "the cluster's time zone is not known now: give time-zone");
     return 0;
@@ -335,7 +335,6 @@ static int open_zone(struct reading *r, struct zone **ret)
     if (cluster.name[0] == '\0')
         return REFUSE(r->error, "'%.60s' has no time zone: give time-zone, " SETTINGS_ZONE_ADVICE,
                       in_need);
-    r->assumes_zone = cluster.is_assumed;
     return zone_open(ret, cluster.name, error) == 0
                ? 0
                : REFUSE(r->error, "the setting " SETTINGS_ZONE_KEY ": %s", error);
@@ -349,9 +348,7 @@ static int read_bar_zone(struct reading *r)
 
     r->request.bar_zone_is_default = !is_given(r->zone);
     snprintf(r->request.bar_zone, sizeof r->request.bar_zone, "%s",
-             is_given(r->zone)    ? r->zone
-             : cluster.is_assumed ? ""
-                                  : cluster.name);
+             is_given(r->zone) ? r->zone : cluster.name);
     return e;
 }
 
@@ -429,7 +426,6 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct watch_list *ret_watch,
     if (e < 0)
         return e;
     *ret = r.request;
-    ret_output->assumes_zone = r.assumes_zone;
     events = ret->what == sluice_v1_QueryRequest_What_EVENTS;
     /* Only events as JSON can say that more follow. All other answers would be cut silently. */
     is_export = (events || route == ROUTE_BARS) && ret_output->format > FORMAT_JSON;
@@ -469,7 +465,6 @@ int parameters_gaps(struct gaps_parameters *ret, const struct parameters_from *f
     ret->query = r.request;
     e = e ?: COPY(&r, "producer", ret->request.producer, r.producer)
           ?: read_times(&r, &ret->request.from_ns, &ret->request.to_ns);
-    ret->assumes_zone = r.assumes_zone;
     return e;
 }
 
@@ -492,7 +487,6 @@ int parameters_subscribe(sluice_v1_Subscribe *ret, struct http_output *ret_outpu
     r.from = ret->from_first ? NULL : r.from;
     r.to = ret->to_now ? NULL : r.to;
     e = read_times(&r, &ret->from_time_ns, &ret->to_time_ns);
-    ret_output->assumes_zone = r.assumes_zone;
     return e;
 }
 

@@ -34,9 +34,6 @@ enum http_format {
     FORMAT_SSE
 };
 
-/* The code of the warning that a time was read in the zone of an unfinished upgrade. */
-#define PARAMETERS_ZONE_WARNING "new-york-time"
-
 struct admin_source;
 
 /* type_name: of the users' own types. now_ns: Unix time, for "15m ago". accepted: the
@@ -62,7 +59,6 @@ struct http_output {
     bool verbatim; /* CSV has no guard for spreadsheets */
     bool has_columns, has_decimals;
     bool allows_doubt; /* a doubtful book, or a body that does not fit, is wanted in any format */
-    bool assumes_zone; /* see PARAMETERS_ZONE_WARNING */
     unsigned decimals;
     char columns[EXPORT_COLUMNS_BYTES];
 };
@@ -85,7 +81,6 @@ struct gaps_parameters {
     sluice_v1_QueryRequest query; /* only its sources, symbols and types */
     bool has_kind;                /* `show` was given */
     uint64_t skip, limit;
-    bool assumes_zone;
 };
 int parameters_gaps(struct gaps_parameters *ret, const struct parameters_from *from,
                     char error[PARAMETERS_ERROR_BYTES]);

@@ -319,7 +319,7 @@ static const char *list_warnings(const struct query_stream *stream, const char *
                                  char ret[WARNINGS_BYTES])
 {
     const struct live_query *q = &stream->query;
-    const char *codes[7 + BAR_WARNINGS] = { "" };
+    const char *codes[6 + BAR_WARNINGS] = { "" };
     size_t n = 0, used = 0;
 
     if (q->end.warning[0] != '\0')
@@ -337,8 +337,6 @@ static const char *list_warnings(const struct query_stream *stream, const char *
     for (unsigned i = 0; i < BAR_WARNINGS; i++)
         if ((q->end.bar_warnings & 1u << i) != 0)
             codes[n++] = bar_warning_texts[i].code;
-    if (stream->output.assumes_zone)
-        codes[n++] = PARAMETERS_ZONE_WARNING;
     ret[0] = '\0';
     for (size_t i = 0; i < n; i++) {
         used += (size_t)snprintf(ret + used, WARNINGS_BYTES - used, "%s%s", i > 0 ? separator : "",

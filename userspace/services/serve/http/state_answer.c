@@ -242,7 +242,6 @@ void http_answer_gaps(struct http_answerer *a, struct http_connection *c)
         http_refuse(c, 400, "%s", error);
         return;
     }
-    http_add_header(c, "Sluice-Warnings", asked.assumes_zone ? PARAMETERS_ZONE_WARNING : "");
     e = gaps_json(http_ask_gaps, &a->config->source, &asked.request, &asked.query, !asked.has_kind,
                   asked.skip, asked.limit, &all);
     http_answer_json(c, state_json_note_lag(all, lag_ns), "the gaps", e);

@@ -488,7 +488,6 @@ void http_answer_subscribe(struct http_answerer *a, struct http_connection *c)
         http_refuse(c, 400, "%s", error);
         free(f);
     } else {
-        http_add_header(c, "Sluice-Warnings", output.assumes_zone ? PARAMETERS_ZONE_WARNING : "");
         f->shape = output.shape;
         f->times = output.times;
         f->lag_ms_max = output.read_point.lag_ms_max;

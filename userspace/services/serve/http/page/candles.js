@@ -25,7 +25,6 @@ const WARNINGS = {
   'unread-date': 'Archived daily bars at an end of the range may be missing: give their zone.',
   'stored-bars-left-out': 'Stored bars are left out, because bars of this length cannot be made of them: choose longer bars.',
   unchecked: 'An earlier release has summed up some of these trades, so they are not checked for second feeds, currencies or sale conditions.',
-  'conditions-ignored': 'Trades with special sale conditions count in full until the upgrade is finished: choose the sale conditions.',
   'day-twice': 'One source has two stored bars for the same day, as after loads in two zones: withdraw the wrong load.'
 }
 
