@@ -187,7 +187,6 @@ static void begin_round(struct sim_node *n, struct writer *w)
     round->now_ns = machine_monotonic_ns(n);
     round->unix_ns = machine_unix_ns(n);
     round->epoch = freshness_of_cluster(n->c, round->now_ns).epoch;
-    round->keeps_rollbacks = true;
     roster_prepare(w->roster, round);
     if (round->n == 0)
         return;

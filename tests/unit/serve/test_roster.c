@@ -51,7 +51,6 @@ static void run_round(void)
         round[i].epoch = epoch();
         round[i].now_ns = round[i].unix_ns = record.time_ns;
         round[i].n = 0;
-        round[i].keeps_rollbacks = true;
         if (!is_down[i])
             roster_prepare(roster[i], &round[i]);
     }

@@ -427,7 +427,7 @@ int pipeline_subscription_release(struct pipeline *p,
 /* --- starting at the positions of another name ------------------------------------------------ */
 
 static int check_copy(const struct positions *positions, const sluice_v1_SubscriptionCopyRequest *r,
-                      uint64_t epoch, bool keeps_rollbacks, char error[ADMIN_ERROR_BYTES])
+                      char error[ADMIN_ERROR_BYTES])
 {
     const sluice_v1_NamedPosition *source = positions_find(positions, r->source);
 
@@ -442,10 +442,7 @@ static int check_copy(const struct positions *positions, const sluice_v1_Subscri
         return refuse(error, -ENOSPC,
                       "a cluster has at most %u named subscriptions, counting each share",
                       CLUSTER_POSITIONS_MAX);
-    if (keeps_rollbacks)
-        return 0;
-    /* Release 0.8 would drop the copy's rollback, and the source may be deleted next. */
-    return check_no_rollback(source, epoch, "run `sluice cluster upgrade finish` first", error);
+    return 0;
 }
 
 /* Adds the rollbacks that the source's next reader would find to the changes of positions_copy().
@@ -497,25 +494,23 @@ int pipeline_subscription_copy(struct pipeline *p, const sluice_v1_SubscriptionC
                                sluice_v1_SubscriptionsResponse *ret, char error[ADMIN_ERROR_BYTES])
 {
     const uint64_t epoch = cluster_epoch(p->cluster, UINT64_MAX);
-    const bool keeps_rollbacks = cluster_writes(p->cluster, PEER_VERSION_DEFAULTS);
     sluice_v1_PositionChange *changes = calloc(2 * POSITIONS_SHARES_MAX, sizeof *changes);
     struct known *before = NULL, *after = NULL;
     int e = changes != NULL ? 0 : refuse(error, -ENOMEM, "no memory");
 
     e = e ?: pipeline_barrier(p, error) ?: take_known(p, &before, error);
-    e = e ?: check_copy(&before->positions, request, epoch, keeps_rollbacks, error);
+    e = e ?: check_copy(&before->positions, request, error);
     if (e == 0) {
         const sluice_v1_NamedPosition *source = positions_find(&before->positions, request->source);
         sluice_v1_PositionChange like = {
             .session = clock_unix_ns(),
-            .keeps_rollbacks = keeps_rollbacks,
+            .keeps_rollbacks = true,
         };
 
         snprintf(like.name, sizeof like.name, "%s", request->name);
         const size_t n = positions_copy(source, &like, changes);
 
-        if (keeps_rollbacks)
-            pass_on_rollbacks(source, epoch, changes);
+        pass_on_rollbacks(source, epoch, changes);
         pipeline_actor(p, asker, changes->actor, sizeof changes->actor);
         e = change(p, epoch, changes, n, &after, error)
                 ?: check_copied(&after->positions, source, changes, error);

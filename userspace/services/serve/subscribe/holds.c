@@ -225,7 +225,7 @@ static void make_changes(struct holds *h, uint64_t history)
         }
         *c = hold->ask;
         c->kind = hold->released ? KIND(RELEASE) : asks ? KIND(HOLD) : KIND(MOVE);
-        c->keeps_rollbacks = cluster_writes(h->config.cluster, PEER_VERSION_DEFAULTS);
+        c->keeps_rollbacks = true;
         if (c->kind != KIND(HOLD)) {
             c->pattern[0] = '\0';
             if (asks || !hold->moved || hold->history != history)
@@ -295,11 +295,7 @@ int holds_write(struct cluster *c, uint64_t epoch, const sluice_v1_PositionChang
     e = cluster_ask_in(c, epoch, &request, wait_ns, reply);
     if (e == 0)
         e = cluster_wait(c, reply->index, wait_ns);
-    if (e == -EOPNOTSUPP && reply->kind == FAULT_KIND(UNKNOWN_REQUEST))
-        snprintf(ret_sentence, bytes,
-                 "the leader is of an earlier release, which knows no named subscriptions");
-    else
-        snprintf(ret_sentence, bytes, "%s", reply->sentence);
+    snprintf(ret_sentence, bytes, "%s", reply->sentence);
     free(reply);
     return e;
 }

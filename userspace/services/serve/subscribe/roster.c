@@ -362,7 +362,7 @@ static void add_results(sluice_v1_PositionChange *c, const struct group_member *
 {
     if (m->grant.generation == 0) {
         c->results_epoch = m->results_epoch;
-        c->has_resume = c->keeps_rollbacks && m->results_epoch != 0 && m->resume.index != 0;
+        c->has_resume = m->results_epoch != 0 && m->resume.index != 0;
         c->resume = (sluice_v1_ResumePlace){ m->resume.epoch, m->resume.index, m->resume.slot };
     } else if (c->generation != 0) {
         c->catching_up = m->catching_up;
@@ -381,7 +381,7 @@ static void add_change(struct roster_round *round, struct group_member *m)
     round->member[round->n++] = m;
     m->is_last_change = m->is_removed;
     *c = m->ask;
-    c->keeps_rollbacks = round->keeps_rollbacks;
+    c->keeps_rollbacks = true;
     c->wanted = shares_to_want(m, &s);
     if (m->is_removed && !m->is_expected_back)
         c->kind = KIND(LEAVE);

@@ -37,7 +37,6 @@ struct roster_round {
     bool is_behind;                    /* the node may lack recent entries */
     uint64_t epoch;                    /* the node's, read before the positions; 0: it has none */
     uint64_t now_ns, unix_ns;          /* when the round began */
-    bool keeps_rollbacks; /* the cluster may write the formats of PEER_VERSION_DEFAULTS */
 
     /* roster_prepare() sets these. The caller lowers n to the changes that fit into its entry. */
     sluice_v1_PositionChange change[ROSTER_CHANGES_MAX];
@@ -111,7 +110,7 @@ struct member_grant {
     uint64_t generation;
     struct assigned_shares shares;
     uint64_t rollback; /* the shares that await one, a bit for each */
-    /* The epoch from whose end each of them is undone. 0: the cluster's upgrade is not finished, so
+    /* The epoch from whose end each of them is undone. 0: an earlier release has stored none, so
      * the share cannot catch up first, and is undone from its position. */
     uint64_t rollback_epoch[POSITIONS_SHARES_MAX];
     bool is_unproven; /* a share is new since a failover, and nothing shows if it had results */

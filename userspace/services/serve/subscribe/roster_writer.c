@@ -90,7 +90,6 @@ static bool run_round(struct roster_writer *w)
 
     round->epoch = node.epoch;
     round->is_behind = node.lag_ms >= HEARTBEAT_CURRENT_MS;
-    round->keeps_rollbacks = cluster_writes(w->config.cluster, PEER_VERSION_DEFAULTS);
     if (cluster_call(w->config.cluster, copy_positions, w) < 0)
         return false;
     roster_prepare(w->roster, round);
