@@ -140,7 +140,6 @@ static void rows_check(const uint8_t *data, size_t bytes)
     static sluice_v1_TradesQuestion q = { .sources_count = 1 };
     static struct row_search s;
     static struct load_search loads;
-    struct row_digest legacy;
     struct row_fields f;
 
     q.rows.size = (pb_size_t)(bytes < sizeof q.rows.bytes ? bytes : sizeof q.rows.bytes);
@@ -156,7 +155,6 @@ static void rows_check(const uint8_t *data, size_t bytes)
     (void)row_variant(&f);
     (void)row_values_read(&f);
     (void)row_has_attribute_value(&f, f.symbol);
-    (void)row_legacy_digest(&f, bytes % 2 == 0, &legacy);
 }
 
 static void question_check(const uint8_t *data, size_t bytes)

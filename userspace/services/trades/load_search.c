@@ -117,10 +117,10 @@ void load_search_answer(struct load_search *s, struct trade_search *on)
 {
     pb_ostream_t out = pb_ostream_from_buffer(s->encoded, sizeof s->encoded);
 
-    s->answer.keeps_records = cluster_writes(on->node.cluster, PEER_VERSION_DEFAULTS);
+    s->answer.keeps_records = true;
     if (s->question.records_count == 0)
         loads_find(s, on);
-    else if (s->answer.keeps_records)
+    else
         records_commit(s, on);
     const bool fits = pb_encode(&out, sluice_v1_LoadAnswer_fields, &s->answer);
 

@@ -139,8 +139,6 @@ static int on_event(void *searching, const struct event_out *event)
     s->passed = q->row[s->at].ns > event->time_ns ? s->passed + 1 : 0;
     if (s->passed > 0 || !row_fields_read(&f, event->event, event->event_bytes))
         return s->passed > PASSED_MAX;
-    if (q->kind == ROWS_FIND_LEGACY)
-        return row_legacy_digest(&f, true, &stored) ? event_take(s, event, stored, false) : 0;
     if (q->kind == ROWS_FIND_VALUES)
         return event_take(s, event, row_values_digest(&f), false);
     stored = row_digest_make(&f);
@@ -441,7 +439,9 @@ bool row_search_read(struct row_search *s, const sluice_v1_TradesQuestion *from)
     memcpy(&s->question, from->rows.bytes, MIN(from->rows.size, sizeof *q));
     strcpy(s->source, from->sources[0]);
     s->barrier = from->index;
-    bool is_good = from->sources_count == 1 && q->kind <= ROWS_FIND_VALUES && q->n > 0 &&
+    const bool is_known_kind =
+        q->kind <= ROWS_FIND_IF_WITHDRAWN || q->kind == ROWS_COUNT || q->kind == ROWS_FIND_VALUES;
+    bool is_good = from->sources_count == 1 && is_known_kind && q->n > 0 &&
                    q->n <= (q->kind == ROWS_COUNT ? KNOWN_SPANS_MAX : KNOWN_ROWS_MAX) &&
                    q->symbols <= KNOWN_SYMBOLS_MAX && from->rows.size == rows_question_bytes(q);
 

@@ -157,8 +157,6 @@ static int answer_wait(struct trade_check *c, struct asking *a, const sluice_v1_
     sluice_close(client);
     sem_destroy(&a->ended);
     free(addresses);
-    if (e == 0 && q->is_of_loads && a->status == -EPROTO) /* release 0.8 calls it malformed */
-        return -EINVAL;
     return e < 0 ? e : a->status;
 }
 
@@ -182,7 +180,7 @@ static int nodes_ask(struct trade_check *c, struct asking *a, const sluice_v1_Tr
             break;
     }
     if (e == -EINVAL)
-        error_set(c, FAULT_KIND(OTHER), "the node is of an earlier release, or takes no readers");
+        error_set(c, FAULT_KIND(OTHER), "the node takes no readers");
     return e;
 }
 

@@ -21,8 +21,7 @@
 enum rows_kind {
     ROWS_FIND,
     ROWS_FIND_IF_WITHDRAWN, /* the node searches only if the source has withdrawals */
-    ROWS_FIND_LEGACY,       /* with row_legacy_digest(); only commands of 0.8 ask this */
-    ROWS_COUNT,
+    ROWS_COUNT = 3,
     ROWS_FIND_VALUES, /* the digests are those of row_values_digest(); it searches up to as_of */
 };
 
@@ -136,8 +135,5 @@ struct row_values {
 
 struct row_values row_values_read(const struct row_fields *f);
 bool row_has_attribute_value(const struct row_fields *f, struct trade_field value);
-/* Makes a digest that is equal for a trade of the format `databento` and, with is_stored, for the
- * same row as release 0.4 read it. `contents` is the price. Returns false for other events. */
-bool row_legacy_digest(const struct row_fields *f, bool is_stored, struct row_digest *ret);
 
 #endif

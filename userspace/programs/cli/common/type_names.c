@@ -65,13 +65,10 @@ static int take_schema(void *arg, const sluice_v1_RuleListed *listed)
     return 0;
 }
 
-/* A node of 0.8 does not know the request, and has no schemas. */
 static int read_schemas(const struct admin_response *r, struct schema_list *ret)
 {
     struct rule_answers answers = { .arg = ret, .rule = take_schema };
 
-    if (r->code == EOPNOTSUPP)
-        return CLI_OK;
     if (r->error[0] != '\0' || r->code != 0)
         return cli_error(CLI_REFUSED, "%s", r->error[0] ? r->error : strerror((int)r->code));
     return r->which == ADMIN_BODY_RULE &&
@@ -111,9 +108,9 @@ static int ask_for_schemas(const struct cli_options *o, uint32_t *ret_code)
 
 int type_names_schemas(const struct cli_options *o) { return ask_for_schemas(o, &(uint32_t){ 0 }); }
 
-/* After a failure, the schemas of the last answer stay, and it asks again later. Only a node of 0.8
- * denies the request to somebody who may read events. If a node refuses it otherwise, it may still
- * give events, so the command must not end as if it had decoded them. */
+/* After a failure, the schemas of the last answer stay, and it asks again later. A node that
+ * refuses the request may still give events, so the command must not end as if it had decoded
+ * them. */
 static void fetch_schemas(void)
 {
     char *const kept = cli_kept_error;
@@ -130,7 +127,7 @@ static void fetch_schemas(void)
     rc = ask_for_schemas(from, &code);
     cli_kept_error = kept;
     schemas_asked_ns = clock_monotonic_ns();
-    if (rc == CLI_OK || code == EACCES || !is_first)
+    if (rc == CLI_OK || !is_first)
         return;
     cli_error(CLI_NEGATIVE, "the schemas of your own types are not known: %s", error);
     if (code != 0)

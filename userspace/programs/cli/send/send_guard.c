@@ -478,7 +478,7 @@ int send_guard_files(struct send_run *r)
 
     if (r->load->is_unguarded)
         send_error(0, "warning: cannot check whether these files were loaded with another "
-                      "reading: the node is of an earlier release, or takes no readers");
+                      "reading: the node takes no readers");
     return rc;
 }
 
