@@ -114,8 +114,7 @@ struct cluster_common {
     _Atomic uint64_t leaderless_ns;
     /* An event with a timestamp above that is never looked up on the disk. */
     _Atomic uint64_t late_before_ns;
-    _Atomic bool tracks_consecutive; /* all members know EventBatch.consecutive */
-    struct wake *wake;               /* the cluster thread's; cluster_start() sets it */
+    struct wake *wake; /* the cluster thread's; cluster_start() sets it */
 
     alignas(RING_CACHE_LINE) struct pulse pulse; /* changes in every turn */
 };
@@ -238,7 +237,7 @@ struct cluster_app {
     /* The node has no entries up to this index: they are archived or removed. Called before open(),
      * and when that index moves. May be NULL. */
     void (*based)(void *arg, uint64_t index);
-    /* The last entry in a local pack, or 0 until the upgrade to 0.9 is finished. Called before
+    /* The last entry in a local pack, or 0 until a stopped upgrade is finished. Called before
      * open(), and then now and again. May be NULL. */
     void (*packed)(void *arg, uint64_t index);
     /* The start is over: nothing is applied as APPLY_START any more. */

@@ -130,7 +130,7 @@ static int change_audit(struct cluster *c, const char *result, int error,
     uint8_t bytes[sluice_v1_Audit_size];
     size_t n;
 
-    a.has_joining = joining != NULL && cluster_writes(c, PEER_VERSION_DEFAULTS);
+    a.has_joining = joining != NULL;
     if (a.has_joining)
         a.joining = *joining;
     snprintf(a.actor, sizeof a.actor, "%s", c->change->request.actor);

@@ -299,7 +299,7 @@ int file_loan_next(struct file_loan *l, void *ret_piece)
     if (e < 0) {
         file_loan_close(l);
         l->window = 1;
-        if (e == -EBUSY) /* the lender's queue is full, or it runs release 0.8 and has none */
+        if (e == -EBUSY) /* the lender's queue is full */
             l->window_max = MAX(l->window_max / 8, 1);
         return e;
     }

@@ -88,7 +88,7 @@ void joining_begin(struct cluster *c)
     struct members now;
 
     h->joining = h->joining_if_refused = joining_list(c, &c->engine->joining);
-    if (!adds || !cluster_writes(c, PEER_VERSION_DEFAULTS) || change_members(c, &now) < 0)
+    if (!adds || change_members(c, &now) < 0)
         return;
     for (unsigned i = 0; i <= r->others_n; i++) {
         const struct member *new = change_added(r, i);

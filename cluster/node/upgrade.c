@@ -59,13 +59,6 @@ uint32_t upgrade_lacking(const struct cluster *c, uint16_t version)
 
 void upgrade_turn(struct cluster *c)
 {
-    struct cluster_common *to;
-
     if (atomic_load_explicit(&c->writes, memory_order_relaxed) > c->writes_saved)
         save(c);
-    if (c->config.links == 0)
-        return;
-    to = cluster_common(c->config.link);
-    if (!to->tracks_consecutive && cluster_writes(c, PEER_VERSION_DEFAULTS))
-        to->tracks_consecutive = true;
 }

@@ -16,7 +16,7 @@
 
 /* Reads the file. The node's state must be known. */
 void upgrade_open(struct cluster *c);
-/* Keeps the file up to date, and tells the workers what all members know. */
+/* Keeps the file up to date. */
 void upgrade_turn(struct cluster *c);
 /* As cluster_lacking(). */
 uint32_t upgrade_lacking(const struct cluster *c, uint16_t version);

@@ -244,7 +244,6 @@ static void record(struct sim_node *n)
     }
     r->commit = on_commit;
     r->rules = &recording.rules;
-    r->keeps_letters = cluster_writes(n->c, PEER_VERSION_DEFAULTS);
     r->epoch = b->term >> CLUSTER_EPOCH_SHIFT;
     recorder_begin(r);
     (void)recorder_forget(r, cluster_first_index(n->c), NULL, NULL);

@@ -72,8 +72,6 @@ static unsigned joining(void)
 /* The request runs out of time, because node 4 is silent. */
 static void leave_unfinished(struct change_request r)
 {
-    for (unsigned n = 1; n <= FOUNDERS; n++)
-        version_raise(regions_node[n].c, PEER_VERSION_DEFAULTS);
     regions_cut_off(4, true);
     r.timeout_ms = 1000;
     assert_int_equal(ask(r), -ETIMEDOUT);
@@ -98,7 +96,6 @@ static void a_restarted_cluster_finishes_a_replacement_even_of_its_leader(void *
     for (unsigned n = 1; n <= FOUNDERS; n++) {
         regions_stop(n);
         regions_start(n);
-        version_raise(regions_node[n].c, PEER_VERSION_DEFAULTS);
     }
     assert_int_equal(ask((struct change_request){ CHANGE_TRANSFER, .node = (uint16_t)old }), 0);
     assert_int_equal(joining(), 1);
@@ -139,7 +136,6 @@ static void a_node_that_votes_already_is_not_joining(void **state)
     const unsigned l = leader(), f = follower();
     struct change_request r = replace(f, l);
 
-    version_raise(regions_node[l].c, PEER_VERSION_DEFAULTS);
     assert_int_equal(ask(add(4, MEMBER_VOTER)), 0);
     regions_cut_off(4, true);
     regions_pass_ms(3000);
@@ -163,8 +159,6 @@ static void removing_the_new_node_calls_a_replacement_off(void **state)
 /* The request waits for node 4, which is silent. */
 static void leave_waiting(struct change_request r, int *ret)
 {
-    for (unsigned n = 1; n <= FOUNDERS; n++)
-        version_raise(regions_node[n].c, PEER_VERSION_DEFAULTS);
     regions_cut_off(4, true);
     *ret = PENDING;
     assert_int_equal(change_begin(regions_node[leader()].c, &r, told, ret), 0);

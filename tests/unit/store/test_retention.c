@@ -417,7 +417,6 @@ static void the_time_is_tracked_for_a_later_limit_but_not_across_a_leap(void **s
     (void)state;
     fill_days();
     facts = facts_now();
-    facts.tracks_time = true;
     facts.clock_ns -= 2 * HOUR;
     assert_int_equal(plan_of(&facts).clock_ns, facts.record_ns);
     facts.clock_ns -= DAY;
@@ -427,7 +426,7 @@ static void the_time_is_tracked_for_a_later_limit_but_not_across_a_leap(void **s
     assert_true(plan_of(&facts).clock_leaps);
 }
 
-static void the_clock_is_found_right_once_an_hour_and_only_if_something_can_expire(void **state)
+static void the_clock_is_found_right_once_an_hour(void **state)
 {
     struct plan_facts facts;
 
@@ -435,9 +434,7 @@ static void the_clock_is_found_right_once_an_hour_and_only_if_something_can_expi
     fill_days();
     facts = facts_now();
     facts.clock_ns -= 2 * HOUR;
-    assert_int_equal(plan_of(&facts).clock_ns, 0);
     expire(1, 365);
-    assert_int_equal(plan_of(&facts).clock_ns, facts.record_ns);
     facts.clock_ns = facts.record_ns - HOUR + 1;
     assert_int_equal(plan_of(&facts).clock_ns, 0);
     facts.clock_ns = 0; /* a young log */
@@ -552,8 +549,7 @@ int main(void)
         cmocka_unit_test_setup(a_clock_that_jumps_ahead_lets_a_day_expire_at_most, set_up),
         cmocka_unit_test_setup(a_log_that_is_ahead_lets_nothing_expire_early, set_up),
         cmocka_unit_test_setup(an_old_log_is_believed_unless_its_settings_are_as_old, set_up),
-        cmocka_unit_test_setup(
-            the_clock_is_found_right_once_an_hour_and_only_if_something_can_expire, set_up),
+        cmocka_unit_test_setup(the_clock_is_found_right_once_an_hour, set_up),
         cmocka_unit_test_setup(the_time_is_tracked_for_a_later_limit_but_not_across_a_leap, set_up),
         cmocka_unit_test_setup(what_lies_below_the_beginning_is_gone_whatever_its_age, set_up),
         cmocka_unit_test_setup(a_stored_event_is_found_to_be_expired_by_its_type, set_up),

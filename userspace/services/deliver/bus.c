@@ -98,9 +98,6 @@ static int64_t ask(struct cluster *cluster, const sluice_v1_NodeRequest *request
     int e = here ? cluster_ask_node(cluster, 0, request, timeout_ns, &reply)
                  : cluster_ask(cluster, request, timeout_ns, &reply);
 
-    if (e == -EOPNOTSUPP && reply.kind == FAULT_KIND(UNKNOWN_REQUEST))
-        return text_fail(sentence, LOG_ERROR_BYTES, e,
-                         "the leader is of an earlier release, which knows no rules");
     if (e == 0)
         e = cluster_wait(cluster, reply.index, timeout_ns);
     snprintf(sentence, LOG_ERROR_BYTES, "%s",
@@ -234,7 +231,6 @@ static int record(struct bus *b, bool all)
     all = all || now_ns - b->places_ns >= PLACES_NS;
     b->recorded_ns = now_ns;
     b->places_ns = all ? now_ns : b->places_ns;
-    r->keeps_letters = cluster_writes(b->config.cluster, PEER_VERSION_DEFAULTS);
     recorder_begin(r);
     lost_letters_close(&b->lost_letters, r, &b->config);
     for (uint32_t i = 0; i < b->runners; i++) {

@@ -22,7 +22,7 @@ static void begin_entry(struct recorder *r)
     r->low = UINT64_MAX;
     r->high = r->letter_rule = 0;
     r->has_parts = false;
-    head = (sluice_v1_RuleHead){ r->epoch, r->previous, r->token, r->keeps_letters };
+    head = (sluice_v1_RuleHead){ r->epoch, r->previous, r->token, .keeps_letters = true };
     rule_entry_begin(&r->entry, &head);
 }
 

@@ -18,8 +18,7 @@ struct recorder {
     void *arg;
     const struct cluster_rules *rules;
     uint64_t epoch;
-    uint64_t token;     /* of the last entry; a random number at first */
-    bool keeps_letters; /* for RuleHead */
+    uint64_t token; /* of the last entry; a random number at first */
 
     /* Its own. */
     struct rule_entry entry;

@@ -126,8 +126,7 @@ static void read_backfill_age(void *arg)
 }
 
 /* The log does not say which events an operator has loaded as history. But only such a load can
- * store an event that is older than skew.past_ms on its arrival. Until the upgrade is finished, no
- * rule can ask for them with its key `history`, so all rules get them. */
+ * store an event that is older than skew.past_ms on its arrival. */
 static bool is_backfill(struct scanner *s, const struct block_view *view, uint32_t slot)
 {
     const uint64_t received_ns = view->header->receive_time_ns;
@@ -138,8 +137,7 @@ static bool is_backfill(struct scanner *s, const struct block_view *view, uint32
         return false;
     if (s->backfill_ns == 0) {
         s->backfill_ns = UINT64_MAX;
-        if (cluster_writes(s->config->cluster, PEER_VERSION_DEFAULTS))
-            (void)cluster_call(s->config->cluster, read_backfill_age, s);
+        (void)cluster_call(s->config->cluster, read_backfill_age, s);
     }
     return age_ns > s->backfill_ns;
 }

@@ -14,13 +14,6 @@
 #include "ingest/feed/arbiter.h"
 #include "net/auth/identities.h"
 
-/* A node of release 0.8 ignores the mark, so the batches that it takes would count as missing. */
-static bool asks_for_tracking(const struct worker *w, const struct batch_walk *walk)
-{
-    return walk->consecutive &&
-           atomic_load_explicit(&cluster_common(w->link)->tracks_consecutive, memory_order_relaxed);
-}
-
 struct numbered sequence_match(const struct worker *w, struct slice encoded,
                                const struct batch_walk *walk, bool is_feed)
 {
@@ -30,7 +23,7 @@ struct numbered sequence_match(const struct worker *w, struct slice encoded,
         settings_tracking(&w->stages.admission->settings, producer.data, producer.bytes);
     uint8_t flags = is_feed ? RANGE_FEED : 0;
 
-    if (tracking == SETTINGS_UNNAMED && !is_feed && !asks_for_tracking(w, walk)) {
+    if (tracking == SETTINGS_UNNAMED && !is_feed && !walk->consecutive) {
         if (!atomic_load_explicit(
                 feed_producers_flag(w->wc.feed_producers, producer.data, producer.bytes),
                 memory_order_relaxed))

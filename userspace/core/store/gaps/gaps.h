@@ -28,8 +28,7 @@
 
 /* Further flags of a range, in a GAPS_OPEN. */
 enum { RANGE_STREAM = 4, RANGE_TIME = 8 };
-/* In a GAPS_ACCEPT: the open and accepted gaps of the range are false. Needs
- * PEER_VERSION_DEFAULTS. */
+/* In a GAPS_ACCEPT: the open and accepted gaps of the range are false. */
 enum { RANGE_DISMISS = 32 };
 
 /* Are the events of this closed gap still missing? */

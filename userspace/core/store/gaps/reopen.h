@@ -4,7 +4,7 @@
  *
  * Such a gap is reported in a GAPS_RECEIVED, as a range with RANGE_REOPEN. The range's `first` is
  * the number above the gap, and its `last` the number below. With RANGE_STREAM, the gap is of a
- * collector's stream. Release 0.8 would look for a producer of that name.
+ * collector's stream.
  *
  * Thread:  one at a time.
  */

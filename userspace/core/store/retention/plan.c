@@ -149,7 +149,7 @@ static uint64_t judge_clock(struct plan *p, const struct plan_facts *f)
     const uint64_t clock_ns = f->clock_ns > 0 ? f->clock_ns : first_clock_ns(f);
 
     p->expires = any_expires(f->settings);
-    p->trusted_ns = p->expires || f->tracks_time ? clock_ns : 0;
+    p->trusted_ns = clock_ns;
     p->clock_leaps = last_ns(f) > clock_ns + EXPIRY_DAY_NS && p->expires;
     return expiry_time_ns(last_ns(f), clock_ns);
 }

@@ -51,7 +51,6 @@ struct plan_facts {
     uint64_t log_bytes;    /* of this node's segments */
     uint64_t unused_bytes; /* of log_bytes: the free room in the last segment */
     uint64_t index_bytes;  /* of all their indexes */
-    bool tracks_time;      /* the time is found right although no type expires, for a later limit */
     struct plan_disk disk[PLAN_DISKS_MAX];
     unsigned disks;
     /* The i-th segment, from the oldest on. Returns 1, 0 behind the last one that is sealed, or a
@@ -68,7 +67,7 @@ struct plan {
     uint64_t room_first;     /* and so far the limits for size and disk want it */
     enum plan_reason reason; /* of the last segment that goes */
     uint64_t clock_ns;       /* to be found right now; 0: it stays */
-    uint64_t trusted_ns;     /* a leap is measured from here; 0: the time is not tracked */
+    uint64_t trusted_ns;     /* a leap is measured from here; 0: not known */
     bool expires;            /* any type does */
     bool clock_leaps; /* the log's time has leapt: nothing expires until an operator confirms */
     uint64_t held_ns; /* when the log took the first record that stays; 0: not known */

@@ -464,8 +464,8 @@ static void apply_progress(struct cluster_rules *t, const struct log_record *r, 
     }
 }
 
-/* Up to release 0.8, dead letters expire by this clock, so it runs for the entries that such a node
- * may apply. A clock that jumps ahead takes at most one day from their life. */
+/* Up to release 0.8, dead letters expired by this clock, so it runs for the entries of those
+ * releases. A clock that jumps ahead takes at most one day from their life. */
 static void advance_clock(sluice_v1_RuleTable *t, uint64_t record_ns)
 {
     const uint64_t passed = record_ns > t->record_ns ? record_ns - t->record_ns : 0;

@@ -44,6 +44,8 @@ void saved_put_settings(struct cluster_checkpoint *c, const struct settings *s,
     }
 }
 
+#define VERSION_OF_0_9 16u /* between nodes */
+
 /* `quorum` was the default durability up to release 0.8, so its checkpoints have that choice only
  * in their history. A node that reads the choice from the log must not come to another result. */
 static int restore_quorum(const sluice_v1_Checkpoint *m, struct settings *s)
@@ -72,7 +74,7 @@ int saved_get_settings(const struct cluster_checkpoint *c, struct settings *s)
             settings_apply(s, c->setting[i].key, c->setting[i].value) < 0)
             return -EBADMSG;
     }
-    return c->message.genesis.version < PEER_VERSION_DEFAULTS ? restore_quorum(&c->message, s) : 0;
+    return c->message.genesis.version < VERSION_OF_0_9 ? restore_quorum(&c->message, s) : 0;
 }
 
 /* Release 0.5 saved a withdrawal without its author and time. The history has both if the change is

@@ -253,13 +253,6 @@ static void tell_of_gaps(const sluice_v1_WithdrawResponse *r)
                   "this load seems to have closed %" PRIu32
                   " gap%s, which the withdrawal opens again: see `sluice gaps`",
                   r->reopened_gaps, r->reopened_gaps == 1 ? "" : "s");
-    if (r->closed_gaps > 0)
-        cli_error(
-            CLI_OK,
-            "warning: this load seems to have closed %" PRIu32
-            " gap%s (see `sluice gaps --closed`). Until the upgrade is finished, a withdrawal "
-            "opens no gap, so nothing will report these events as missing",
-            r->closed_gaps, r->closed_gaps == 1 ? "" : "s");
 }
 
 static int check_count(const struct withdraw_options *o, const struct counting *c)
@@ -295,10 +288,9 @@ static int preview(const struct withdraw_options *o, const sluice_v1_WithdrawReq
     if (rc == CLI_OK && o->dry_run && o->common.json) {
         json_t *all = change_json(o, answer);
 
-        json_object_update_new(
-            all,
-            json_pack("{s:I, s:O, s:I}", "events", c.events, "symbols", c.symbols, "closedGaps",
-                      (json_int_t)answer->head.closed_gaps + answer->head.reopened_gaps));
+        json_object_update_new(all, json_pack("{s:I, s:O, s:I}", "events", c.events, "symbols",
+                                              c.symbols, "closedGaps",
+                                              (json_int_t)answer->head.reopened_gaps));
         rc = cli_print_json(all, CLI_OK);
     } else if (rc == CLI_OK) {
         print_load(o->dry_run ? stdout : stderr, &r->withdrawal, &c);

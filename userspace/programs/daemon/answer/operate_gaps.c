@@ -149,8 +149,6 @@ int pipeline_gaps_accept(struct pipeline *p, const sluice_v1_GapsAcceptRequest *
         return 0;
     before = ret->status;
     if (request->has_dismisses) {
-        if (!cluster_writes(p->cluster, PEER_VERSION_DEFAULTS))
-            return refuse(error, -EOPNOTSUPP, "%s", cluster_lack(CLUSTER_UNFINISHED).text);
         if (request->producer[0] == '\0' || request->forgets)
             return refuse(error, -EINVAL, "gaps are dismissed for one producer or stream");
         entry.range[0].flags = RANGE_DISMISS;

@@ -205,7 +205,6 @@ static int plan_segments(struct pipeline *p, const struct cluster_status *c, uin
                             .letters = copy->letters,
                             .log_bytes = c->log_bytes,
                             .unused_bytes = c->log_bytes - c->content_bytes,
-                            .tracks_time = cluster_writes(p->cluster, PEER_VERSION_DEFAULTS),
                             .segment = segments_get,
                             .arg = segments };
     char names[RETENTION_NAMES_BYTES];

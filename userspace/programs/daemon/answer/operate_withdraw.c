@@ -243,15 +243,14 @@ static int reopen_gaps(struct pipeline *p, uint64_t epoch, const sluice_v1_GapEn
 static int settle_gaps(const struct check *c, const sluice_v1_WithdrawRequest *r, uint64_t epoch,
                        sluice_v1_WithdrawResponse *ret)
 {
-    const bool reopens = r->reopens_gaps && cluster_writes(c->p->cluster, PEER_VERSION_DEFAULTS);
     struct closed_gaps *closed = calloc(1, sizeof *closed);
     int e;
 
     if (closed == NULL)
         return refuse(c->error, -ENOMEM, "no memory");
     e = find_closed_gaps(c, closed);
-    *(reopens ? &ret->reopened_gaps : &ret->closed_gaps) = closed->n;
-    for (uint32_t i = 0; e == 0 && reopens && !r->dry_run && i < closed->n; i += GAPS_ENTRY_RANGES)
+    ret->reopened_gaps = closed->n;
+    for (uint32_t i = 0; e == 0 && !r->dry_run && i < closed->n; i += GAPS_ENTRY_RANGES)
         e = reopen_gaps(c->p, epoch, &closed->at[i], MIN(closed->n - i, GAPS_ENTRY_RANGES),
                         c->error);
     free(closed);
@@ -393,7 +392,7 @@ static int check_log(struct pipeline *p, const sluice_v1_WithdrawRequest *r, uin
     e = e ?: check_source(&c);
     if (e == 0 && !r->while_running)
         e = check_finished(&c);
-    if (e == 0 && (r->dry_run || r->reopens_gaps))
+    if (e == 0 && r->reopens_gaps)
         e = settle_gaps(&c, r, epoch, ret);
     return e;
 }
@@ -452,9 +451,6 @@ static int prepare_change(struct pipeline *p, const struct withdrawn *list,
 
     if (w == NULL)
         return refuse(error, -ENOENT, "there is no withdrawal %" PRIu32, r->withdrawal.number);
-    if (settles && !cluster_writes(p->cluster, PEER_VERSION_DEFAULTS))
-        return refuse(error, -EOPNOTSUPP,
-                      "a withdrawal can be settled only after `sluice cluster upgrade finish`");
     snprintf(change->key, sizeof change->key, WITHDRAWN_KEY "%" PRIu32, w->number);
     strcpy(change->value, settles ? WITHDRAWN_SETTLED : "");
     put_withdrawal(answer, w, settles || withdrawn_is_settled(list, w));
