@@ -42,7 +42,6 @@ static struct {
     const char *own_type;
     struct config_table table;
     struct table_shape shape;
-    bool splits;
     struct site site;
     struct claims claims;
     struct writer *writer;
@@ -215,7 +214,6 @@ static int begin(void **state)
                      .term = 1,
                      .now_ns = BEGIN_NS,
                      .shape = { COLUMN_DECIMALS, true },
-                     .splits = true,
                      .table = { .name = "events",
                                 .delay_s_max = 60,
                                 .compact_after_s = 3600,
@@ -247,8 +245,8 @@ static int end(void **state)
 
 static bool step(struct writer *w, uint64_t epoch)
 {
-    return writer_step(w, &(struct writer_moment){ t.now_ns, t.now_ns, epoch, t.history,
-                                                   .shape = t.shape, .splits = t.splits });
+    return writer_step(
+        w, &(struct writer_moment){ t.now_ns, t.now_ns, epoch, t.history, .shape = t.shape });
 }
 
 static void run(unsigned seconds)

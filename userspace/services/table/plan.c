@@ -27,7 +27,7 @@ static bool is_outdated(const struct table_facts *t, const struct data_file *f)
 {
     const uint64_t since_ns = t->expiry->since_ns[f->type];
 
-    if (f->is_misnamed || (t->splits && data_file_needs_split(f)))
+    if (f->is_misnamed || data_file_needs_split(f))
         return true;
     if (f->first_ns < since_ns)
         return f->first_ns + TABLE_EXPIRED_NS < since_ns;

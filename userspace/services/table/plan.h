@@ -23,7 +23,6 @@ struct table_facts {
     uint64_t unreadable;       /* files that begin with this record or before it are left alone */
     bool may_trim;             /* files whose first records were pruned before they expired */
     const struct holes *holes; /* may be NULL */
-    bool splits;               /* files of trades that are not split are written again */
 };
 
 /* Has retention removed the first row of the file, or all of them? A file that is not whole in this

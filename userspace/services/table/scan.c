@@ -273,7 +273,7 @@ static int make_and_upload(struct scan *s, struct scan_context *c)
         return FAIL(c, -ENOMEM, "there is no memory to sort the events");
     if (pieces->rows == 0) {
         sorter_describe(&s->sorter, &s->whole);
-        s->whole.facts.is_split = c->splits && s->whole.facts.type == sluice_v1_EventType_TRADE;
+        s->whole.facts.is_split = s->whole.facts.type == sluice_v1_EventType_TRADE;
         if (!s->whole.facts.is_split || !amend_may_change(c->amend.files, &s->whole.facts))
             return upload(s, c, &s->sorter);
         if ((e = begin_split(s, c)) < 0)

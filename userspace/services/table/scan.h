@@ -28,8 +28,7 @@ struct scan_context {
     const struct schemas *schemas; /* those that the table has, or gets with its next commit */
     uint64_t written_bytes;        /* a counter */
     struct holes holes;            /* a scan adds those that it passes */
-    bool splits;                   /* files of trades are split, */
-    struct amend_context amend;    /* by the changes up to the scan's last record */
+    struct amend_context amend;    /* splits files of trades by the changes up to the scan's end */
 };
 
 struct scan {

@@ -43,12 +43,6 @@ struct table_shape table_wanted_shape(const struct table *t)
     return (struct table_shape){ t->config.config->table.decimals, true };
 }
 
-/* Release 0.8 cannot read the notes of split files. */
-bool table_splits(const struct table *t)
-{
-    return cluster_writes(t->config.cluster, PEER_VERSION_DEFAULTS);
-}
-
 /* Opens all stubs, but only while the log has a lost pack. */
 int table_find_holes(const struct table *t, const struct cluster_tiers *tiers, struct holes *ret)
 {
@@ -237,7 +231,6 @@ static bool write_table(struct table *t, struct writer *w, struct writer_moment 
         moment->awaited = t->answer.awaited;
         moment->had_table = t->had_table;
         moment->shape = table_wanted_shape(t);
-        moment->splits = table_splits(t);
         is_busy = writer_step(w, moment);
     } while (is_busy && job_now_ns(&t->job) < end_ns && !t->lease.is_over && !job_stops(&t->job));
     return is_busy;

@@ -38,9 +38,7 @@ static void put_shape(const struct table *t, sluice_v1_TableStatus *s, struct ta
                       unsigned decimals_needed)
 {
     const unsigned decimals = t->config.config->table.decimals;
-    const bool is_finished = table_wanted_shape(t).has_log_position;
-    const char *remedy = is_finished ? "`sluice table rebuild`"
-                                     : "`sluice cluster upgrade finish` and `sluice table rebuild`";
+    const char *remedy = "`sluice table rebuild`";
 
     s->decimals = shape.decimals;
     s->rounding[0] = s->outdated[0] = '\0';
@@ -57,7 +55,7 @@ static void put_shape(const struct table *t, sluice_v1_TableStatus *s, struct ta
         snprintf(s->outdated, sizeof s->outdated,
                  "the table has %u decimals, and gets the %u of table.decimals with %s",
                  shape.decimals, decimals, remedy);
-    else if (s->version > 0 && is_finished && !shape.has_log_position)
+    else if (s->version > 0 && !shape.has_log_position)
         snprintf(s->outdated, sizeof s->outdated, "the table gets the column log_position with %s",
                  remedy);
 }
@@ -283,21 +281,20 @@ static uint64_t put_stale(sluice_v1_TableStatus *s, const struct progress *p,
 static void put_settled(const struct table *t, sluice_v1_TableStatus *s, const struct progress *p,
                         const struct data_files *files)
 {
-    const bool splits = table_splits(t);
     const uint64_t typed = put_stale(s, p, files);
     uint64_t settled = p->unsettled.n > 0 ? MIN(p->settled, typed) : typed;
     size_t old = 0;
 
     for (size_t i = 0; i < files->n; i++) {
         old += data_file_needs_split(&files->at[i]);
-        if (splits && data_file_needs_split(&files->at[i]))
+        if (data_file_needs_split(&files->at[i]))
             settled = MIN(settled, files->at[i].first - 1);
     }
     if (old > 0 && s->outdated[0] == '\0')
-        snprintf(s->outdated, sizeof s->outdated,
-                 "%zu file%s of trades may count cancelled ones, until %s", old,
-                 old == 1 ? "" : "s",
-                 splits ? "the writer has replaced them" : "`sluice cluster upgrade finish`");
+        snprintf(
+            s->outdated, sizeof s->outdated,
+            "%zu file%s of trades may count cancelled ones, until the writer has replaced them",
+            old, old == 1 ? "" : "s");
     if (settled > s->index)
         return;
     s->behind_entries = MAX(s->behind_entries + s->index - settled, 1);

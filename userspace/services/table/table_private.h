@@ -57,7 +57,6 @@ struct table {
 /* table.c. These are for any thread that may wait. */
 int table_access_open(struct access *a, struct table *t, char why[BUCKET_WHY_BYTES]);
 struct table_shape table_wanted_shape(const struct table *t);
-bool table_splits(const struct table *t);
 int table_find_holes(const struct table *t, const struct cluster_tiers *tiers, struct holes *ret);
 /* Returns whether the node belongs to a cluster. */
 bool table_note_cluster(struct table *t, const struct cluster_status *status);

@@ -247,7 +247,6 @@ static int plan(struct writer *w)
         now_ns < w->unreadable_until_ns ? w->unreadable : 0,
         now_ns >= w->trim_ns,
         &w->context.holes,
-        w->context.splits,
     };
     struct data_files selection = { 0 };
     int e = w->job < JOB_TAKE_BACK ? drop_files(w) : 0;
@@ -425,7 +424,6 @@ bool writer_step(struct writer *w, const struct writer_moment *moment)
         writer_unload(w);
     w->withdrawn = withdrawn_digest(w->context.expiry.withdrawn);
     w->context.names = log->type_names(log->arg);
-    w->context.splits |= moment->splits;
     w->context.amend.history = moment->history;
     w->owes_plan = !is_due(w, PART_PLAN);
     for (enum writer_part part = 0; part < PARTS && (part == PART_LOAD || w->is_loaded); part++) {

@@ -30,7 +30,6 @@ struct writer_moment {
     bool had_table;   /* the node has seen a table at this place, perhaps before a restart */
     struct table_shape shape;  /* for a table that is made now */
     const struct holes *holes; /* the lost packs that the node knows of; may be NULL */
-    bool splits;               /* files of trades may be split (data_file.h) */
 };
 
 struct writer_figures {

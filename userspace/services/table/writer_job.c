@@ -68,8 +68,6 @@ int writer_take_state(struct writer *w)
     w->figures.at = w->progress.at;
     w->figures.is_loaded = true;
     w->had_table |= w->figures.state.version > 0;
-    for (size_t i = 0; i < w->files.n; i++) /* another writer may have seen the finish first */
-        w->context.splits |= w->files.at[i].is_split;
     return e;
 }
 
