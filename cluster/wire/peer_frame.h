@@ -38,8 +38,7 @@
 #else
 #define PEER_VERSION_MAX 17u
 #endif
-#define PEER_VERSION_DEFAULTS 16u /* release 0.9: knows its settings, entries and messages */
-#define PEER_VERSION_CRASHES  17u /* release 0.10: knows its settings, entries and messages */
+#define PEER_VERSION_CRASHES 17u /* release 0.10: knows its settings, entries and messages */
 /* Release 0.7: knows spills, run ids, and sockets that systemd has kept. A node uses these without
  * a leader, but only once its log shows this version. So a refused node can go back. */
 #define PEER_VERSION_EDGE 14u

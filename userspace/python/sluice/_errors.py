@@ -121,7 +121,7 @@ class GapWarning(UserWarning):
 
 
 class BarWarning(UserWarning):
-    """Bars may not be what you meant: stored bars were left out, sources were added up, or the days are UTC's."""
+    """Bars may not be what you meant: stored bars were left out, a day may count twice, or the days are UTC's."""
 
 
 class CutWarning(UserWarning):

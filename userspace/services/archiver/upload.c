@@ -15,7 +15,6 @@
 #include "cluster/read/sealed.h"
 #include "cluster/disk/tiers.h"
 #include "cluster/snapshot/checkpoint.h"
-#include "cluster/wire/peer_frame.h"
 
 struct upload {
     struct archiver *a;

@@ -22,7 +22,6 @@
 #include "base/report.h"
 #include "base/text_fault.h"
 #include "base/thread/thread.h"
-#include "cluster/wire/peer_frame.h"
 #include "deliver/append.h"
 #include "deliver/flow/calls.h"
 #include "deliver/lost_letters.h"

@@ -15,7 +15,6 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/thread/thread.h"
-#include "cluster/wire/peer_frame.h"
 #include "pattern/pattern_set.h"
 #include "query/follow/committed.h"
 #include "query/follow/follower.h"

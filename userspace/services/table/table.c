@@ -14,7 +14,6 @@
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "cluster/read/sealed.h"
-#include "cluster/wire/peer_frame.h"
 #include "table/crash_mark.h"
 
 #define LOOK_NS  (100 * NS_PER_MS) /* at the cluster, and at a log that grows */

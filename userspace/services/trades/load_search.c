@@ -11,7 +11,6 @@
 
 #include "base/clock.h"
 #include "base/job/budget.h"
-#include "cluster/wire/peer_frame.h"
 #include "net/fault.h"
 #include "store/state/apply.h"
 #include "store/state/loads.h"

@@ -10,7 +10,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/wire/peer_frame.h"
 #include "store/state/apply.h"
 #include "store/gaps/gaps.h"
 #include "store/state/loads.h"

@@ -76,7 +76,7 @@ int withdraw_ask(const struct cli_options *o, const sluice_v1_WithdrawRequest *r
 {
     struct admin_request r = { .which = ADMIN_WITHDRAW, .withdraw = *request };
 
-    r.withdraw.has_withdrawal = r.withdraw.knows_scopes = true;
+    r.withdraw.has_withdrawal = true;
     if (request->kind == sluice_v1_WithdrawRequest_Kind_ADD && request->withdrawal.has_scope)
         r.withdraw.kind = sluice_v1_WithdrawRequest_Kind_ADD_NARROW;
     /* An undo is not repeated, because an older node may reuse its number. Without while_running,

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
 #include "ingest/spill/spill.h"
 #include "daemon/answer/operate_blocked.h"

@@ -17,7 +17,6 @@
 #include "base/text_fault.h"
 #include "client/sluice.h"
 #include "cluster/failover/orphan.h"
-#include "cluster/wire/peer_frame.h"
 #include "base/utf8.h"
 #include "daemon/answer/operate_blocked.h"
 #include "daemon/state/operate.h"

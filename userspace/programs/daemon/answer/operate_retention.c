@@ -20,7 +20,6 @@
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "cluster/node/packer_limits.h"
-#include "cluster/wire/peer_frame.h"
 #include "config/settings/settings_spelling.h"
 #include "daemon/state/operate.h"
 #include "query/engine/backlog.h"

@@ -11,7 +11,6 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
-#include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
 #include "query/answer/live.h"
 #include "query/engine/lags.h"
@@ -275,14 +274,15 @@ static int check_free(const struct positions *positions, const char *name,
 
 /* Checks that no share awaits a rollback. */
 static int check_no_rollback(const sluice_v1_NamedPosition *first, uint64_t epoch,
-                             const char *remedy, char error[ADMIN_ERROR_BYTES])
+                             char error[ADMIN_ERROR_BYTES])
 {
     for (const sluice_v1_NamedPosition *at = first; at < first + first->shares; at++) {
         if (at->rollback || share_rollback_is_due(at, epoch))
             return refuse(error, -EBUSY,
                           "share %u of '%s' may still have results of events that a failover or "
-                          "restore has removed: %s",
-                          at->share, at->name, remedy);
+                          "restore has removed: run the group until it has committed once, or "
+                          "delete the group and rebuild its results",
+                          at->share, at->name);
     }
     return 0;
 }
@@ -349,10 +349,7 @@ int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSe
 
     /* An assignment has one position for both undoing and reading, so a seek would move both. */
     if (e == 0 && !request->remove && has_group(first))
-        e = check_no_rollback(first, epoch,
-                              "run the group until it has committed once, or delete the group and "
-                              "rebuild its results",
-                              error);
+        e = check_no_rollback(first, epoch, error);
     free(known);
     if (e == 0 && !request->remove)
         e = find_place(p, request, &c, error);

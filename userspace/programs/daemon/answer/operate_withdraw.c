@@ -12,7 +12,6 @@
 
 #include "base/text.h"
 #include "base/utf8.h"
-#include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
 #include "net/trades/known_trades.h"
 #include "net/trades/trade_exchanges.h"

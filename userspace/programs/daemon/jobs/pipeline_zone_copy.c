@@ -6,7 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/wire/peer_frame.h"
 #include "config/settings/settings_zone.h"
 #include "daemon/state/operate.h"
 #include "daemon/state/pipeline_internal.h"

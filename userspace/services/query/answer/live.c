@@ -173,7 +173,6 @@ static void account(struct live_query *q, const struct query_result *done, uint6
     q->end.to_cuts_bar = done->to_cuts_bar;
     q->end.bar_warnings = done->bar_warnings;
     q->end.checks_bars = true;
-    q->end.knows_dates = r->from_date != 0 || r->to_date != 0;
     q->end.knows_as_sent = true;
     q->date_doubt = done->date_doubt;
     query_take_range(r, done);

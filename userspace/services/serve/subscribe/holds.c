@@ -15,7 +15,6 @@
 #include "base/format_rest.h"
 #include "base/thread/thread.h"
 #include "cluster/freshness.h"
-#include "cluster/wire/peer_frame.h"
 #include "net/fault.h"
 #include "net/heartbeat.h"
 

@@ -9,7 +9,6 @@
 
 #include "base/thread/thread.h"
 #include "cluster/freshness.h"
-#include "cluster/wire/peer_frame.h"
 #include "net/heartbeat.h"
 
 #define ROUND_NS    (100 * NS_PER_MS)

@@ -308,7 +308,6 @@ final class Fetcher implements Reader {
 
     private void onFailure(Exception e) throws InterruptedException {
         String cause = (connection == null ? "" : connection.address() + ": ") + Log.describe(e);
-        boolean isQuietLog = e instanceof SocketTimeoutException && !connection.welcome().hasFreshness();
         if (!plan.request().getName().isEmpty()) {
             inbox.rewind(); // a standby may take the name, even if this consumer reaches no node
         }
@@ -327,9 +326,7 @@ final class Fetcher implements Reader {
         }
         if (!isAfterEnd && !isAborted) {
             ackedEvents = 0; // the node may have lost the last Ack
-            if (!isQuietLog) {
-                warn("the consumer reconnects: " + cause);
-            }
+            warn("the consumer reconnects: " + cause);
         }
         pause();
     }

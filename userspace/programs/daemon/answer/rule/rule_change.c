@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "base/distance.h"
-#include "cluster/wire/peer_frame.h"
 #include "daemon/answer/rule/asked.h"
 #include "deliver/credentials.h"
 #include "store/rules/unfinished.h"

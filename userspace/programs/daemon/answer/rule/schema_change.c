@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/wire/peer_frame.h"
 #include "daemon/answer/rule/asked.h"
 #include "deliver/message/template.h"
 #include "deliver/rule_event.h"
