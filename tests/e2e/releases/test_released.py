@@ -975,6 +975,12 @@ def test_member(commit: str) -> None:
                  "trade a\ntrade b\ntrade c\n2 shares are revoked\n", "its output")
 
 
+@released("custom.c")
+def test_custom(commit: str) -> None:
+    """a program that sends and reads a type of its own with libsluice builds as it was written, and runs"""
+    expect_equal(output_of(commit, "custom"), "accepted\nunknown type\n1 event with its body\n", "its output")
+
+
 @released("program.py")
 def test_python_program(commit):
     """a program that uses the Python package runs as it was written"""
@@ -986,22 +992,9 @@ def test_python_program(commit):
 
 
 # The changelog's upgrade steps that apply to a script: the text in its lines, and what replaces it.
-STEPS = {
-    "commands": {
-        "AAA": "AA~", "AAB": "AB~",  # generated symbols
-        "--symbol AAPL --bars": "--symbol AAPL --source script --source other --bars",  # two feeds of one venue
-    },
-    "cluster": {},
-    "requests": {
-        "200 POST /ingest?durability=quorum": "422 POST /ingest?durability=quorum",  # one of its events is refused
-        "&session=extended": "&session=extended&type=trade",  # the log also has stored bars
-        "/events?barrier": "/events?as-sent=true&barrier",  # these show cancels and corrections
-        "/events?shape": "/events?as-sent=true&shape",
-        "&with-quote": "&as-sent=true&with-quote",
-    },
-}
-# By those steps, a script no longer reads these members after a load that has succeeded.
-UNREAD = {"[].%s is gone" % name for name in ("earlier", "earlier_complete", "replace", "replace_complete")}
+STEPS: dict[str, dict[str, str]] = {"commands": {}, "cluster": {}, "requests": {}}
+# What an answer may lack, because by those steps a script no longer reads it, such as "[].earlier is gone".
+UNREAD: set[str] = set()
 
 
 def follows(commit, name, run):
@@ -1020,7 +1013,7 @@ def follows(commit, name, run):
             wrong.append("%s: ended with %d: %s" % (line, code, words))
         elif line in known:
             wrong += ["%s: %s" % (line, miss) for miss in released_commands.lacks(known[line], form)
-                      if not (line.startswith("0 send") and miss in UNREAD)]
+                      if miss not in UNREAD]
     expect(not wrong, "\n".join(wrong))
 
 

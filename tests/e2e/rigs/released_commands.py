@@ -27,6 +27,8 @@ EVENTS = ('{"type":"TRADE","id":"trade-1","symbol":"AAPL","trade":{"price":187.5
 TABLE = ('type,source,id,symbol,price,size,venue,attributes.note\n'
          'trade,script,csv-1,AAPL,187.5,100,XNAS,"two, words"\n'
          'trade,script,csv-2,AAPL,187,5,,\n')
+FIRM = ('syntax = "proto3"; package firm; message Fee { double amount = 1; }\n'
+        'message Execution { string account = 1; int64 qty = 4; Fee fee = 5; }\n')
 FILES = {"events.jsonl": EVENTS, "bad.jsonl": "this is no event\n", "events.csv": TABLE,
          "ticks.csv": "Nr;Zeit;Kurs;Menge;Makler\n1;09:30:00.250;187,50;100;A\n2;09:30:01;187,75;5;B\n",
          "days.csv": "timestamp,symbol,price,size,remark\n13/02/2024 10:00:00,SAP,1875000,100,none\n",
@@ -37,6 +39,13 @@ FILES = {"events.jsonl": EVENTS, "bad.jsonl": "this is no event\n", "events.csv"
          "bars.csv": '2024-03-01,1,3,1,2,"1,200"\n',
          "swiss.csv": "time,price,size\n2024-03-01T10:00:00Z,1'234.50,100\n",
          "lists.json": '{"trades": [{"symbol": "L", "price": 1, "size": 2}], "others": [{"a": 1}]}',
+         "firm.proto": FIRM, "firm-2.proto": FIRM.replace("= 5;", "= 5; string desk = 6;"),
+         "firm-3.proto": FIRM.replace("int64", "double"), "watch.txt": "AAPL\nAA~\n",
+         "executions.jsonl": '{"type": "execution", "source": "oms", "id": "E-1", "symbol": "OWN", '
+                             '"bodyBase64": "CgNBLTEgrAIqCQkAAAAAAADgPw=="}\n',
+         "orders.csv": "time,symbol,price,size,Status\n2024-03-01T10:00:00Z,SAP,187.5,5,Filled\n"
+                       "2024-03-01T10:00:01Z,SAP,187.5,7,Cancelled\n",
+         "minutes.csv": "time,open,high,low,close,volume\n2024-03-01T10:01:00Z,1,3,1,2,7\n",
          "other.json": '{"symbol": "MSFT"}',
          "feeds.yaml": "metrics: 7490\nfeeds:\n- {from: kraken, symbols: [BTC/USD], silence: 5m}\n",
          "prod.yaml": "name: prod\nregions:\n  amsterdam:\n"

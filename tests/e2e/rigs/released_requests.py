@@ -3,6 +3,7 @@
 A line has the status, the method and the target, then headers and the body of a POST, each after " | ". @now stands for
 the time in nanoseconds, @id for the place of the first event that was sent, and @event for a trade as protobuf. A
 line that begins with `until` is repeated until it has its status, and `join NAME` gives that consumer group a member.
+`schema TYPE` gives that type the schema of schema_rig.py.
 The forms are those of released_commands.py: a later release may add to them, and take nothing away.
 """
 import contextlib
@@ -14,6 +15,7 @@ import time
 
 from kept_node import joined
 from released_commands import columns, shape
+from schema_rig import Proto
 from sluice_node import WAIT_S, trade, wait_until
 
 HEADERS = ("Access-Control-Allow-Origin", "Access-Control-Allow-Methods", "Access-Control-Allow-Headers", "Allow")
@@ -58,6 +60,9 @@ def run(node, lines):
         if line.startswith("join "):
             members.enter_context(joined(node, line.removeprefix("join ")))
             continue
+        if line.startswith("schema "):
+            Proto().register(node, line.removeprefix("schema "))
+            continue
         first, *headers = line.removeprefix("until ").replace("@now", now).replace("@id", place).split(" | ")
         wanted, method, target = first.split()
         body = headers.pop().encode() if method == "POST" else None
@@ -75,7 +80,7 @@ def run(node, lines):
         answer, text = ask(node, *request)
         kind = answer.getheader("Content-Type", "").partition(";")[0]
         form = {"type": kind, "headers": {name: "header" for name in HEADERS if answer.getheader(name)},
-                "body": form_of(target, kind, text)}
+                "body": "null" if method == "HEAD" else form_of(target, kind, text)}
         if method == "POST" and not place:
             place = json.loads(text)["events"][0]["ingestionId"]
         done.append((line, answer.status == int(wanted), answer.status, form, text[:500]))

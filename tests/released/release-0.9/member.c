@@ -1,5 +1,5 @@
 /*
- * member.c - a program as a user of d550e6d1 may have written it: it sends three trades with
+ * member.c - a program as a user of 62b39b40 may have written it: it sends three trades with
  * libsluice, and reads them as a member of a consumer group.
  *
  * Usage: member HOST:PORT SOURCE. Prints what its callbacks get.

@@ -1,4 +1,6 @@
 environment: ""
+time:
+  zone: ""
 node:
   id: 1
   name: node1
@@ -35,6 +37,7 @@ auth:
     leeway_s: 60
   identities_file: ""
   local_access: true
+  anonymous_networks: []
 admin:
   socket: ""
   uids: []

@@ -1,4 +1,4 @@
-"""program.py - a program as a user of d550e6d1 may have written it, with the Python package alone. It is frozen."""
+"""program.py - a program as a user of 62b39b40 may have written it, with the Python package alone. It is frozen."""
 import asyncio
 import sys
 import time
@@ -63,3 +63,14 @@ print(asyncio.run(client.send_async([row(3)], source=source)).accepted)
 for batch in client.subscribe("batches", where, start="first", end="now").batches(size=2, wait=60):
     print([int(event.price or 0) for event in batch if event.raw])
     batch.commit()
+print(len(list(client.subscribe("ignores", where, start="first", end="now", ignore_withdrawals=True))))
+
+source = sys.argv[2] + "-own"
+own = {"id": "a", "time": now, "symbol": "A", "body": b"\x08\x07"}
+print(client.send(own, type="imbalance", source=source).accepted)
+for event in client.subscribe(where={"source": [source]}, start="first", end="now", on_withdrawal=print):
+    print(event.type, event.body)
+try:
+    client.send([row(1), dict(row(2), price=float("nan"))], source=source)
+except sluice.RefusedError as error:
+    print(error.result.accepted, [(r.row, r.reason) for r in error.result.refusals])
