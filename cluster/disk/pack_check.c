@@ -28,8 +28,12 @@ int pack_check_all(struct disk *d, const struct pack_check *c)
     int e = tiers_read_names(&list, d);
 
     assert(c->damaged != NULL);
-    for (size_t i = 0; e == 0 && i < list.packs; i++)
-        e = check_one(d, &list.pack[i], c);
+    for (size_t i = 0; e == 0 && i < list.packs; i++) {
+        const struct pack_name *name = &list.pack[i];
+
+        if (c->index == 0 || (name->first <= c->index && c->index <= name->last))
+            e = check_one(d, name, c);
+    }
     segment_list_fini(&list);
     pack_cache_close_packs(&d->tiers->own); /* so the segments of a damaged one fail, too */
     return e;

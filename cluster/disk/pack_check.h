@@ -13,6 +13,7 @@ struct pack_check {
     void (*damaged)(void *arg, const struct pack_name *name, const char *sentence);
     bool (*pace)(void *arg, uint64_t bytes); /* as for log_check_segment(); may be NULL */
     void *arg;
+    uint64_t index; /* only the files with this record are checked; 0: all are */
 };
 
 /* Returns 0, also if it has found damage; -ECANCELED; or another error of the disk or tiers.h. */

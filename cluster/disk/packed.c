@@ -22,6 +22,31 @@ static thread_local bool is_of_pack, is_of_hole;
 static _Atomic uint64_t lost;
 static const struct tiers_hole *_Atomic holes; /* they stay until the process ends */
 
+static struct {
+    pthread_mutex_t lock;
+    void (*found)(void *arg, uint64_t index);
+    void *arg;
+} watcher = { .lock = PTHREAD_MUTEX_INITIALIZER };
+
+void tiers_watch_damage(void (*found)(void *arg, uint64_t index), void *arg)
+{
+    pthread_mutex_lock(&watcher.lock);
+    watcher.found = found;
+    watcher.arg = arg;
+    pthread_mutex_unlock(&watcher.lock);
+}
+
+int tiers_note_result(int e, uint64_t index)
+{
+    if (e != -EILSEQ)
+        return e;
+    pthread_mutex_lock(&watcher.lock);
+    if (watcher.found != NULL)
+        watcher.found(watcher.arg, index);
+    pthread_mutex_unlock(&watcher.lock);
+    return e;
+}
+
 void tiers_set_access(const struct tiers_access *a)
 {
     given = *a;
@@ -111,6 +136,17 @@ static int read_range(void *arg, void *buf, size_t bytes, uint64_t offset)
     return read_pack(arg, buf, bytes, offset, true);
 }
 
+/* Lets no cache keep the bytes at this offset, which the record needs. Returns -EREMOTEIO. */
+static int copy_is_damaged(const struct packed *p, uint64_t offset, uint64_t index)
+{
+    if (given.refused != NULL)
+        given.refused(given.arg, p->file.locator, offset);
+    return text_fail(sentence, sizeof sentence, -EREMOTEIO,
+                     "the archive's copy of record %" PRIu64
+                     " is truncated or altered: run `sluice archive verify %" PRIu64 "`",
+                     index, index);
+}
+
 int packed_open(struct packed **ret, struct disk *d, struct pack_cache *cache,
                 const struct pack_name *name, const char *temporary)
 {
@@ -146,6 +182,41 @@ int packed_open(struct packed **ret, struct disk *d, struct pack_cache *cache,
     return e;
 }
 
+int packed_open_archived(struct packed **ret, struct disk *d, struct pack_cache *cache,
+                         uint64_t index)
+{
+    struct packed *p;
+    struct pack_file *f;
+    int e;
+
+    if (given.locate == NULL)
+        return -ENOENT;
+    p = calloc(1, sizeof *p);
+    if (p == NULL)
+        return text_fail(sentence, sizeof sentence, -ENOMEM, "out of memory");
+    f = &p->file;
+    *f = (struct pack_file){ .disk = d, .file = -1, .text = "in the archive" };
+    e = given.locate(given.arg, index, &f->name, &f->trailer.pack_bytes, f->locator, sentence);
+    f->trailer.held_from = f->trailer.pack_bytes;
+    p->cache = cache;
+    p->waits = true;
+    p->source = (struct byte_source){ read_source, p, f->trailer.pack_bytes, f->text };
+    if (e == 0)
+        e = pack_cache_get(cache, f->name.id, &p->source, given.ring, &p->pack, sentence);
+    if (e == 0 && (f->name.first != p->pack->range.first || f->name.last != p->pack->range.last))
+        e = -EILSEQ;
+    if (e == -EILSEQ)
+        e = copy_is_damaged(p, 0, index);
+    if (e < 0) {
+        packed_close(p);
+        return e;
+    }
+    assert(f->name.stub && f->name.first <= index && index <= f->name.last);
+    p->segment = pack_segment_of(p->pack, index);
+    *ret = p;
+    return 0;
+}
+
 void packed_close(struct packed *p)
 {
     if (p == NULL)
@@ -162,13 +233,8 @@ static int fetch_failed(struct packed *p, const struct pack_frame *f, int e)
     assert(e < 0 && p->file.name.stub);
     is_of_pack |= e == -EILSEQ;
     is_of_hole &= e != -EILSEQ;
-    if (e == -EILSEQ && given.refused != NULL)
-        given.refused(given.arg, p->file.locator, f->extent.offset);
     if (e == -EILSEQ)
-        return text_fail(sentence, sizeof sentence, -EREMOTEIO,
-                         "the archive's copy of record %" PRIu64
-                         " is truncated or altered: run `sluice archive verify %" PRIu64 "`",
-                         f->range.first, f->range.first);
+        return copy_is_damaged(p, f->extent.offset, f->range.first);
     if (p->fetch_error[0] != '\0')
         memcpy(sentence, p->fetch_error, sizeof sentence);
     return e;

@@ -31,6 +31,10 @@ struct packed {
 /* temporary: the file's name if it does not have its own yet, or NULL. */
 int packed_open(struct packed **ret, struct disk *d, struct pack_cache *cache,
                 const struct pack_name *name, const char *temporary);
+/* Opens a pack of the bucket that has this record, as a stub that holds none of its bytes. Recent
+ * packs never get a real stub. -ENOENT: the bucket has none. */
+int packed_open_archived(struct packed **ret, struct disk *d, struct pack_cache *cache,
+                         uint64_t index);
 void packed_close(struct packed *p); /* safe on NULL */
 
 /* Unpacks a frame, or takes it from the cache. pack_cache_give_frame() must follow. */

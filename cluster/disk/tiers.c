@@ -174,6 +174,21 @@ int tiers_open_stub(struct disk *d, uint64_t index, struct segment *ret)
     return e;
 }
 
+int tiers_open_copy(struct disk *d, uint64_t index, struct segment *ret)
+{
+    const int file = tiers_open_stub(d, index, ret);
+    struct packed *p;
+    int e;
+
+    if (file >= 0)
+        return file;
+    e = packed_open_archived(&p, d, d->tiers->cache, index);
+    if (e < 0)
+        return e == -ENOENT ? file : e;
+    *ret = (struct segment){ .epoch = p->segment->epoch, .first = p->segment->range.first };
+    return make_handle(d->tiers, p);
+}
+
 static int open_file(struct disk *d, const char *name, bool create)
 {
     const struct tiers *t = d->tiers;

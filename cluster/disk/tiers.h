@@ -51,6 +51,10 @@ struct tiers_access {
     void (*announce)(void *arg, const char *locator, size_t bytes, uint64_t offset);
     /* That frame has failed its check, so no cache should keep it. */
     void (*refused)(void *arg, const char *locator, uint64_t offset);
+    /* Finds a pack with this record in the bucket's catalog, and gives what its stub would have.
+     * Only repairs ask, and they may wait. Returns 0, -ENOENT, or -EREMOTEIO with a sentence. */
+    int (*locate)(void *arg, uint64_t index, struct pack_name *ret, uint64_t *ret_bytes,
+                  char ret_locator[STUB_LOCATOR_BYTES], char error[TIERS_ERROR_BYTES]);
     /* Adds the sections of a segment that was just begun. dir: the log's directory. */
     int (*describe)(void *arg, int dir, const struct sealed_segment *s, struct pack_writer *w);
     /* Reads a stripe that was built of that segment before, as pack_offer_fn does. */
@@ -61,6 +65,11 @@ struct tiers_access {
 
 /* To be called before other threads read the log. */
 void tiers_set_access(const struct tiers_access *a);
+/* Has found() called, on the reader's thread, whenever a reader of this process meets damage in a
+ * local record. NULL ends that, and no call is under way when this returns. */
+void tiers_watch_damage(void (*found)(void *arg, uint64_t index), void *arg);
+/* For readers: passes on the result of reading a record, and reports it if it is -EILSEQ. */
+int tiers_note_result(int e, uint64_t index);
 /* Why this thread could not read a pack the last time. */
 const char *tiers_error(void);
 /* Sets that sentence, and returns -EREMOTEIO. */
@@ -126,7 +135,7 @@ int tiers_cut_stubs(struct disk *d, uint64_t first, uint64_t base);
  * it. */
 int tiers_unpack(struct disk *d, const struct segment *s);
 /* For a log that is not open: writes the segments from the one that begins with `first` to the one
- * with record `last` anew, from the bucket. -ENOENT: no stub has one that fits. */
+ * with record `last` anew, from the bucket. -ENOENT: it has none that fits. */
 int tiers_fetch(struct disk *d, uint64_t first, uint64_t last);
 /* Durably says that readers see archived segments from this record on. A lower record than before
  * changes nothing. */

@@ -45,6 +45,11 @@ struct packed *tiers_packed(struct disk *d, int file);
 int tiers_open_in(struct packed **ret, struct disk *d, const struct segment *s, bool stub);
 /* Opens the stub that has this record, as a file whose segment is *ret. */
 int tiers_open_stub(struct disk *d, uint64_t index, struct segment *ret);
+/* The same for a repair, which also takes a pack of the bucket that has no stub here. */
+int tiers_open_copy(struct disk *d, uint64_t index, struct segment *ret);
+/* The last local pack with one of these records that is too damaged to be listed, or NULL. */
+const struct pack_name *tiers_unlisted_pack(const struct segment_list *list, uint64_t first,
+                                            uint64_t last);
 /* The key in the pack that has the segment. */
 int tiers_hash_key(struct disk *d, const struct segment *s, uint8_t ret[HASH_KEY_BYTES]);
 /* A section of the segment in its stub, which the caller frees. -ENODATA: there is none. */

@@ -527,7 +527,7 @@ static void cluster_scrub(struct cluster *c)
 {
     int e;
 
-    if (c->config.scrub_bytes_per_s == 0 || c->config.disk != NULL)
+    if (c->config.disk != NULL)
         return;
     e = scrub_start(&c->scrub, c);
     if (e < 0)

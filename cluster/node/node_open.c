@@ -204,10 +204,33 @@ static bool node_mend_from_archive(struct cluster *c, const struct log_damage *d
     if (e == 0)
         report_info("repaired", "whole again, from the archive: %s", error);
     else if (e != -ENOENT)
-        snprintf(error + length, LOG_ERROR_BYTES - length, "; the archive has a copy, but: %s",
+        snprintf(error + length, LOG_ERROR_BYTES - length, "; the archive cannot replace it: %s",
                  tiers_strerror(e));
+    else if (repair_has_bucket(c))
+        snprintf(error + length, LOG_ERROR_BYTES - length, "; the archive has no copy that fits");
     *mended = d->first;
     return e == 0;
+}
+
+/* Replaces a damaged pack that the open log has passed over, and closes the log if that succeeds.
+ * Otherwise the node starts all the same, and the scrub reports the damage. */
+static bool node_mend_unlisted(struct cluster *c, uint64_t *mended)
+{
+    const struct pack_name *name = pack_job_unlisted(c->log);
+    char what[LOG_ERROR_BYTES];
+
+    if (name == NULL)
+        return false;
+    const struct log_damage d = {
+        .first = name->first, .missing = true, .from = name->first, .to = name->last
+    };
+
+    snprintf(what, sizeof what, "the pack of the records %" PRIu64 " to %" PRIu64, d.from, d.to);
+    if (!node_mend_from_archive(c, &d, mended, what))
+        return false;
+    log_close(c->log);
+    c->log = NULL;
+    return true;
 }
 
 static int node_open_log(struct cluster *c, const char *log_dir)
@@ -221,7 +244,8 @@ static int node_open_log(struct cluster *c, const char *log_dir)
         consensus_forget_entries(c);
         e = log_open_damage(&c->log, c->disk, &c->config.log, &c->origin, consensus_collect, c,
                             error, &damage);
-    } while (e == -EILSEQ && node_mend_from_archive(c, &damage, &mended, error));
+    } while ((e == -EILSEQ && node_mend_from_archive(c, &damage, &mended, error)) ||
+             (e == 0 && node_mend_unlisted(c, &mended)));
     /* No other node has a copied log. */
     if ((e == -EILSEQ || e == -EUCLEAN) && !c->state.copied && repair_begin(c, &damage, error) == 0)
         return 0;

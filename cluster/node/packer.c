@@ -69,7 +69,7 @@ static bool is_down(const struct cluster *c) { return c->repairing || c->fenced;
 
 bool packer_is_wanted(const struct cluster *c)
 {
-    return is_down(c) ||
+    return is_down(c) || c->pack_wanted != 0 ||
            (c->have_genesis && (is_on(c, &c->engine->genesis) || c->engine->begins.archived > 0 ||
                                 c->engine->forget.archived_first > 0));
 }
@@ -311,7 +311,8 @@ static int fail(struct packer *p, struct job *job, int e)
     const bool waits = e == -ESTALE || e == -ENOENT || e == -ECANCELED || e == -ESHUTDOWN;
 
     assert(e < 0);
-    if (e == -EILSEQ && !covers(&j->request, p->rewrite))
+    /* Only damage makes the packer ask the bucket. */
+    if ((e == -EILSEQ || e == -EREMOTEIO) && !covers(&j->request, p->rewrite))
         cluster_want_scrub(p->c, j->request.first);
     if (e == -EILSEQ) /* a pack that cannot be read any more is not waited for */
         tiers_forget(p->disk);

@@ -528,7 +528,7 @@ int log_reader_get(struct log_reader *r, uint64_t index, void *buf, size_t cap,
     if (e == -EREMOTEIO) /* a stub may have come until the next try */
         segment_list_fini(&r->list);
     if (e < 0)
-        return e;
+        return r->disk_is_ours ? tiers_note_result(e, index) : e;
     record_decode(p, ret);
     *ret_payload = (const uint8_t *)p + LOG_HEADER_BYTES;
     return 0;
@@ -576,7 +576,7 @@ static int skip_earlier(struct log_reader *r, size_t i, uint64_t time_ns, void *
 
     *ret_index = s.first;
     if (e < 0)
-        return e;
+        return tiers_note_result(e, s.first);
     if (s.tier == SEGMENT_PLAIN || !tiers_is_packed(w->file)) {
         e = log_reader_get(r, s.first, buf, cap, &record, &payload);
         return e < 0 ? e : record.time_ns < time_ns;

@@ -101,20 +101,42 @@ static int add_records(struct feed *f, struct scan *s, const struct segment *nex
     return e;
 }
 
+/* Opens the bucket's copy of a segment: by its stub, or else by the catalog. */
+static int open_copy(struct packed **ret, struct disk *d, const struct segment *s)
+{
+    struct packed *p;
+    int e;
+
+    if (tiers_open_in(ret, d, s, true) == 0)
+        return 0;
+    e = packed_open_archived(&p, d, d->tiers->cache, s->first);
+    if (e < 0)
+        return e;
+    if (p->segment->range.first != s->first || p->segment->epoch != s->epoch) {
+        packed_close(p);
+        return -ENOENT;
+    }
+    *ret = p;
+    return 0;
+}
+
 static int add_segment(struct feed *f, const struct segment *s, const struct segment *next)
 {
     const enum pack_origin origin = f->request->origin;
     const struct packed *p;
-    struct packed *stub;
+    struct packed *copy;
     struct scan scan;
     int e;
 
     assert(s->first <= next->first);
-    if (origin == PACK_FROM_BUCKET && tiers_open_in(&stub, f->disk, s, true) == 0) {
-        e = add_frames(f, stub, next->first);
-        packed_close(stub);
+    e = origin == PACK_FROM_BUCKET ? open_copy(&copy, f->disk, s) : -ENOENT;
+    if (e == 0) {
+        e = add_frames(f, copy, next->first);
+        packed_close(copy);
         return e;
     }
+    if (e != -ENOENT)
+        return e;
     e = scan_open(&scan, f->disk, s, false, f->buf);
     if (e < 0)
         return e;

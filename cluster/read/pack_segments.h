@@ -15,7 +15,7 @@
 enum pack_origin {
     PACK_FROM_FRAMES,  /* its frames and sections are copied */
     PACK_FROM_RECORDS, /* it is unpacked, and gets new sections */
-    PACK_FROM_BUCKET,  /* from its stub if it has one, also if the segment is not packed here */
+    PACK_FROM_BUCKET,  /* from the bucket if that has it, also if the segment is not packed here */
 };
 
 struct pack_request {

@@ -232,7 +232,7 @@ int packed_events_get(struct packed_events *r, uint64_t index, uint32_t slot, st
     e = sealed_kept_open(&r->kept, &from) ?: restore(r, &from.source, index, slot, like);
     if (e < 0) {
         sealed_kept_fini(&r->kept);
-        return e;
+        return tiers_note_result(e, index);
     }
     assert(e > 0 && (size_t)e <= sizeof r->event);
     *ret = wire_init(r->event, (size_t)e);

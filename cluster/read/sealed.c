@@ -330,7 +330,7 @@ static int open_segment(int dir, const struct sealed_segment *s, struct disk **r
     file = openat(dir, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     if (file >= 0 || errno != ENOENT)
         return file < 0 ? -errno : file;
-    return open_in_pack(dir, s, name, ret_disk);
+    return tiers_note_result(open_in_pack(dir, s, name, ret_disk), s->first);
 }
 
 static int read_header(struct disk *d, int file, const struct sealed_segment *s,
@@ -339,12 +339,12 @@ static int read_header(struct disk *d, int file, const struct sealed_segment *s,
     struct segment segment = { .epoch = s->epoch, .first = s->first };
     int e = read_exactly(d, file, ret, sizeof *ret, 0);
 
-    if (e < 0)
-        return e;
-    if (sealed_is_stub(s)) /* it follows the segment whose digest is wanted */
+    if (e == 0 && sealed_is_stub(s)) /* it follows the segment whose digest is wanted */
         segment.epoch = ret->epoch;
     /* The length of a sealed file follows from its content. */
-    return segment_check(ret, &segment, ret->segment_bytes) == NULL ? 0 : -EILSEQ;
+    if (e == 0 && segment_check(ret, &segment, ret->segment_bytes) != NULL)
+        e = -EILSEQ;
+    return tiers_note_result(e, s->first);
 }
 
 int sealed_pack_open(int dir, const struct sealed_segment *s, bool wait, struct sealed_pack *ret)
@@ -377,7 +377,7 @@ int sealed_pack_take(const struct sealed_pack *p, const struct pack_frame *f,
                      struct cached_frame **ret)
 {
     assert(p->disk != NULL);
-    return packed_take_frame(p->packed, f, ret);
+    return tiers_note_result(packed_take_frame(p->packed, f, ret), f->range.first);
 }
 
 void sealed_pack_give(const struct sealed_pack *p, struct cached_frame *f)
@@ -405,7 +405,7 @@ int sealed_section(int dir, const struct sealed_segment *s, const char *name, vo
     if (e == 0)
         *ret_bytes = section->extent.plain_bytes;
     sealed_pack_close(&p);
-    return e;
+    return tiers_note_result(e, s->first);
 }
 
 int sealed_range(int dir, const struct sealed_segment *s, struct pack_range *ret)
@@ -583,7 +583,7 @@ int sealed_walk_next(struct sealed_walk *w, struct log_record *ret, const void *
         return 0;
     e = next_from_cache(w, &h) ?: next_from_file(w, &h);
     if (e <= 0)
-        return e;
+        return tiers_note_result(e, w->index);
     record_digest(h, w->digest);
     record_decode(h, ret);
     *ret_payload = h + 1;
@@ -663,7 +663,7 @@ int sealed_read_header(const struct sealed_file *f, uint64_t offset, uint64_t in
         e = read_exactly(f->disk, f->fd, &at, sizeof at.h + payload_bytes, offset)
                 ?: check_header(f, offset, index, &at.h);
     if (e < 0)
-        return e;
+        return tiers_note_result(e, index);
     record_decode(&at.h, ret);
     if (payload_bytes > 0)
         memcpy(payload, at.payload, payload_bytes);
@@ -693,7 +693,7 @@ int sealed_read_record(const struct sealed_file *f, uint64_t offset, uint64_t in
     if (!recent_get(cache_for(f->disk), index, h) || check_header(f, offset, index, h) < 0)
         e = record_from_file(f, offset, index, h);
     if (e < 0)
-        return e;
+        return tiers_note_result(e, index);
     record_decode(h, ret);
     *ret_payload = h + 1;
     return 0;
@@ -707,5 +707,6 @@ int sealed_read(const struct sealed_file *f, uint64_t offset, uint64_t index, ui
     assert(at + bytes <= LOG_RECORD_BYTES_MAX - LOG_HEADER_BYTES);
     if (range_from_cache(f, offset, index, &h, at, buf, bytes))
         return 0;
-    return read_exactly(f->disk, f->fd, buf, bytes, offset + LOG_HEADER_BYTES + at);
+    return tiers_note_result(
+        read_exactly(f->disk, f->fd, buf, bytes, offset + LOG_HEADER_BYTES + at), index);
 }

@@ -35,7 +35,7 @@ int sealed_stripe_failed(struct sealed_stripe *s, int e)
 
     assert(result < 0);
     if (!is_garbled || !s->packed->waits || s->is_retried)
-        return result;
+        return tiers_note_result(result, s->stripe->range.first);
     s->is_retried = true;
     return 0;
 }

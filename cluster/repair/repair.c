@@ -161,6 +161,22 @@ int repair_begin(struct cluster *c, const struct log_damage *d, const char *rot)
     return 0;
 }
 
+bool repair_has_bucket(const struct cluster *c)
+{
+    return c->config.archive_url != NULL && c->config.archive_url[0] != '\0';
+}
+
+/* Records that are missing at the log's beginning continue its base. */
+static void link_to_base(struct log_damage *d, const struct log_origin *base)
+{
+    if (!d->missing || d->linked || d->first != base->index + 1)
+        return;
+    d->linked = true;
+    d->term = base->term;
+    d->time_ns = base->time_ns;
+    memcpy(d->before, base->digest, SHA256_BYTES);
+}
+
 int repair_segment(struct cluster *c, const struct log_damage *d)
 {
     struct repair *r = c->repair;
@@ -172,16 +188,20 @@ int repair_segment(struct cluster *c, const struct log_damage *d)
     if (d->to > c->applied_index || d->first >= log_segment_first(c->log) ||
         d->first <= c->config.log.base.index) /* it is being removed */
         return -EAGAIN;
-    if (d->to <= c->engine->begins.archived) /* whichever is first: the bucket, or another node */
-        cluster_want_pack(c, d->first);
     r->peers = 0;
     r->damage = *d;
-    if (c->environment.post == NULL || know_members(c) <= 1) {
+    const bool is_alone = c->environment.post == NULL || know_members(c) <= 1;
+
+    /* Whichever is first: the bucket, or another node. A single node also tries recent packs. */
+    if (d->to <= c->engine->begins.archived || (is_alone && repair_has_bucket(c)))
+        cluster_want_pack(c, d->first);
+    if (is_alone) {
         cluster_note(r->note, "repair",
                      "damaged, and there is no other node that could have it: %s", what(d, text));
         return -ENOTSUP;
     }
     begin(c, d);
+    link_to_base(&r->damage, &c->config.log.base);
     cluster_note(r->note, "repair", "damaged, and fetched from the other nodes: %s", what(d, text));
     return 0;
 }

@@ -149,6 +149,7 @@ int adopt_shared(struct cluster *c, uint64_t *ret);
 int adopt_begin_there(struct cluster *c);
 
 /* repair.c */
+bool repair_has_bucket(const struct cluster *c);
 /* The node does not open: rot says why, in a sentence. Returns 0, -ENOTSUP: nobody could mend it.
  */
 int repair_begin(struct cluster *c, const struct log_damage *d, const char *rot);

@@ -3,6 +3,9 @@
  * with every check that a start makes, at a bounded rate and the lowest priority, reading past the
  * page cache. Packed segments are read like the others, and then the rest of each pack and stub.
  *
+ * A segment in which a reader has met damage is checked at once and at full speed, also in the
+ * middle of a pass, and also if there are no passes.
+ *
  * It checks a damaged segment twice, since the segment may just have been removed. Then it tells
  * the cluster thread, which repairs the segment (repair.c) or at least reports it.
  */
@@ -30,20 +33,25 @@ struct scrub {
     struct cluster *c;
     struct disk *disk;
     uint64_t bytes_per_s, pause_ns, segment_bytes;
-    uint64_t due_ns;  /* when what was read is paid for */
-    uint64_t next;    /* the pass goes on with this record's segment; 0: with the packs */
-    uint64_t pass_ns; /* but not before then */
-    uint64_t damaged; /* the first record of the segment that was last told as damaged; 0: none */
+    uint64_t due_ns;    /* when what was read is paid for */
+    uint64_t next;      /* the pass goes on with this record's segment; 0: with the packs */
+    uint64_t pass_ns;   /* but not before then */
+    uint64_t wanted_ns; /* c->scrub_wanted waits until then */
+    uint64_t damaged;   /* the first record of the segment that was last told as damaged; 0: none */
     char trouble[JOB_TEXT_BYTES]; /* until a pass has been without one */
     bool has_trouble;             /* this pass */
 };
+
+static void look_at_wanted(struct scrub *s);
 
 /* So many bytes were read. */
 static bool pace(void *arg, uint64_t bytes)
 {
     struct scrub *s = arg;
-    uint64_t now = job_now_ns(&s->c->scrub_job);
+    uint64_t now;
 
+    look_at_wanted(s);
+    now = job_now_ns(&s->c->scrub_job);
     if (s->due_ns < now)
         s->due_ns = now;
     s->due_ns += (uint64_t)((double)bytes * (double)NS_PER_S / (double)s->bytes_per_s);
@@ -63,17 +71,18 @@ static void found_run(void *arg)
     f->result = f->c->log != NULL ? repair_segment(f->c, f->damage) : -EAGAIN;
 }
 
-/* Returns false when it has to be looked at again, as another one is being mended; or perhaps this
- * one. */
-static bool tell(struct scrub *s, const struct log_damage *damage)
+/* Returns -EBUSY when it has to be looked at again, as another one is being mended; or perhaps this
+ * one. Returns 1 if a repair has begun that was not tried just before, and otherwise 0. */
+static int tell(struct scrub *s, const struct log_damage *damage)
 {
-    struct found f = { s->c, damage, 0 };
+    const bool is_new = s->damaged != damage->first;
+    struct found f = { s->c, damage, -EAGAIN };
 
     assert(damage->first > 0 && !damage->last);
     if (cluster_call(s->c, found_run, &f) == 0 && f.result == -EBUSY)
-        return false;
+        return -EBUSY;
     s->damaged = damage->first;
-    return true;
+    return f.result == 0 && is_new;
 }
 
 static void whole_run(void *arg)
@@ -83,18 +92,23 @@ static void whole_run(void *arg)
     repair_found_whole(s->c, s->damaged);
 }
 
-/* The segment of record index. Returns where to go on, 0: there is none behind it. */
-static uint64_t look(struct scrub *s, struct job *j, uint64_t index)
+/* Checks the segment of record *at, and sets *at to where to go on, or to 0 if there is no segment
+ * behind it. Returns whether it has found damage. */
+static bool look(struct scrub *s, uint64_t *at, bool (*paces)(void *arg, uint64_t bytes))
 {
+    struct job *j = &s->c->scrub_job;
+    const uint64_t index = *at;
     struct log_damage damage;
     uint64_t next = 0;
-    int e = log_check_segment(s->disk, index, s->segment_bytes, pace, s, &damage, &next);
+    int e = log_check_segment(s->disk, index, s->segment_bytes, paces, s, &damage, &next);
 
     if (e == -EILSEQ)
-        e = log_check_segment(s->disk, index, s->segment_bytes, pace, s, &damage, &next);
-    if (e == -EILSEQ && damage.first > 0 && !tell(s, &damage)) {
+        e = log_check_segment(s->disk, index, s->segment_bytes, paces, s, &damage, &next);
+    const int told = e == -EILSEQ && damage.first > 0 ? tell(s, &damage) : 0;
+
+    if (told == -EBUSY) {
         (void)job_sleep_until(j, job_now_ns(j) + SCRUB_BUSY_NS);
-        return index;
+        return true;
     }
     if (e == 0 && index <= s->damaged && s->damaged < next && cluster_call(s->c, whole_run, s) == 0)
         s->damaged = 0;
@@ -104,7 +118,9 @@ static uint64_t look(struct scrub *s, struct job *j, uint64_t index)
                  tiers_strerror(e));
         s->has_trouble = true;
     }
-    return next;
+    /* Missing records come one segment at a time. */
+    *at = told == 1 && damage.missing ? damage.first : next;
+    return e == -EILSEQ;
 }
 
 /* The archiver fetches a missing stub again, and the packer writes a pack anew. */
@@ -119,9 +135,24 @@ static void on_damaged(void *arg, const struct pack_name *name, const char *sent
         cluster_want_pack(s->c, name->first);
 }
 
+/* Damage to a pack's end spoils all its segments, so this goes on until it finds a good one. */
+static void look_at_wanted(struct scrub *s)
+{
+    struct job *j = &s->c->scrub_job;
+    uint64_t index = job_now_ns(j) >= s->wanted_ns ? atomic_exchange(&s->c->scrub_wanted, 0) : 0;
+    bool is_damaged = true;
+
+    if (index == 0)
+        return;
+    (void)pack_check_all(s->disk, &(struct pack_check){ on_damaged, NULL, s, index });
+    while (is_damaged && index != 0 && !job_stops(j))
+        is_damaged = look(s, &index, NULL);
+    s->wanted_ns = job_now_ns(j) + SCRUB_AGAIN_NS;
+}
+
 static void end_pass(struct scrub *s, struct job *j)
 {
-    const int e = pack_check_all(s->disk, &(struct pack_check){ on_damaged, pace, s });
+    const int e = pack_check_all(s->disk, &(struct pack_check){ on_damaged, pace, s, 0 });
 
     if (e < 0)
         snprintf(s->trouble, sizeof s->trouble, "the packs cannot be looked at: %s",
@@ -139,21 +170,21 @@ static void end_pass(struct scrub *s, struct job *j)
 static int step(void *arg, struct job *j)
 {
     struct scrub *s = arg;
-    const uint64_t wanted = atomic_exchange(&s->c->scrub_wanted, 0);
 
-    if (wanted != 0) {
-        (void)look(s, j, wanted);
-        (void)job_sleep_until(j, job_now_ns(j) + SCRUB_AGAIN_NS);
-    } else if (s->next == 0) {
+    if (s->bytes_per_s == 0) /* no pass would end an earlier trouble */
+        s->trouble[0] = '\0';
+    look_at_wanted(s);
+    if (s->next == 0)
         end_pass(s, j);
-    } else if (job_now_ns(j) >= s->pass_ns) {
-        s->next = look(s, j, s->next);
-    }
+    else if (job_now_ns(j) >= s->pass_ns)
+        (void)look(s, &s->next, pace);
     if (s->trouble[0] != '\0')
         job_fail_in_part(j, s->trouble);
-    job_due(j, s->pass_ns);
+    job_due(j, s->c->scrub_wanted != 0 ? MIN(s->wanted_ns, s->pass_ns) : s->pass_ns);
     return 0;
 }
+
+static void on_reader_damage(void *arg, uint64_t index) { cluster_want_scrub(arg, index); }
 
 static const struct job_kind scrub_job = {
     "scrub",
@@ -170,7 +201,6 @@ int scrub_start(struct scrub **ret, struct cluster *c)
     char dir[PATH_MAX];
     int n = snprintf(dir, sizeof dir, "%s/log", c->config.dir), e;
 
-    assert(c->config.scrub_bytes_per_s > 0);
     if (s == NULL || n <= 0 || n >= (int)sizeof dir) {
         free(s);
         return s == NULL ? -ENOMEM : -ENAMETOOLONG;
@@ -178,6 +208,7 @@ int scrub_start(struct scrub **ret, struct cluster *c)
     s->c = c;
     s->next = 1;
     s->bytes_per_s = c->config.scrub_bytes_per_s;
+    s->pass_ns = s->bytes_per_s > 0 ? 0 : UINT64_MAX;
     s->pause_ns = c->config.scrub_pause_ms * NS_PER_MS;
     s->segment_bytes = c->config.log.segment_bytes;
     e = disk_real_open_beside(&s->disk, dir);
@@ -190,6 +221,7 @@ int scrub_start(struct scrub **ret, struct cluster *c)
         free(s);
         return e;
     }
+    tiers_watch_damage(on_reader_damage, c);
     *ret = s;
     return 0;
 }
@@ -199,6 +231,7 @@ void scrub_stop(struct scrub *s)
     if (s == NULL)
         return;
     assert(s->disk != NULL);
+    tiers_watch_damage(NULL, NULL);
     job_stop(&s->c->scrub_job);
     s->disk->ops->fini(s->disk);
     free(s);

@@ -14,7 +14,7 @@ struct cluster;
 struct scrub;
 
 /* Of c's log, by its config's scrub_bytes_per_s and scrub_pause_ms; what c->scrub_wanted says comes
- * first. Returns 0 or a negative errno. */
+ * first, and is all that it reads if the rate is 0. Returns 0 or a negative errno. */
 int scrub_start(struct scrub **ret, struct cluster *c);
 /* Before the cluster thread ends. Safe on NULL. */
 void scrub_stop(struct scrub *s);

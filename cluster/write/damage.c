@@ -15,6 +15,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/disk/tiers_private.h"
+
 /* Reads the header of a segment, which describes the record before it. Returns 1, 0 if the header
  * is damaged, too, or the disk's error. */
 static int read_header(struct disk *d, const struct segment *s, bool last, void *buf,
@@ -392,6 +394,18 @@ static int check_one(const struct check *c, size_t i, struct log_damage *ret)
     return e;
 }
 
+/* The log's first pack cannot be opened, so no segment shows that records are missing. Only
+ * the log's owner knows the digest before them. */
+static int check_first_pack(const struct check *c, uint64_t first, struct log_damage *ret)
+{
+    const struct damage_place place = { .at = c->list.at,
+                                        .keep = c->list.n,
+                                        .segment_bytes = c->segment_bytes };
+
+    return damage_missing(c->disk, &place, first, c->list.at[0].first - 1, c->list.at, c->buf, ret)
+               ?: -EILSEQ;
+}
+
 #define CHECKS_SHARE 100u /* a check with a pace continues through this part of the segments */
 
 /* Checks the segments with the records from..to, but not the last one. */
@@ -406,9 +420,15 @@ static int check_range(struct check *c, uint64_t from, uint64_t to, struct log_d
     c->buf = aligned_alloc(LOG_ALIGN, SCAN_BYTES);
     e = c->buf != NULL ? segment_list_read(&c->list, c->disk) : -ENOMEM;
     if (e == 0) {
+        const struct pack_name *unlisted = tiers_unlisted_pack(&c->list, from, from);
+
         while (i + 1 < c->list.n && c->list.at[i + 1].first <= from)
             i++;
         e = i + 1 < c->list.n ? 0 : -ENOENT;
+        if (unlisted != NULL && c->list.n > 0 && from < c->list.at[0].first) {
+            *ret_next = c->list.at[0].first;
+            e = check_first_pack(c, unlisted->first, damage);
+        }
         if (e == 0 && c->pace != NULL) { /* a long directory is not read again for each segment */
             size_t last = i + c->list.n / CHECKS_SHARE;
 

@@ -27,12 +27,35 @@ static int finish_pack(struct pack_job *j, struct pack_writer *w, struct pack_ou
     return 0;
 }
 
+/* Copies the frames of the bucket's segments, which must begin and end where the request does. */
+static int copy_archived(void *arg, struct disk *d, struct pack_writer *w)
+{
+    const struct pack_request *r = arg;
+    int e = 0;
+
+    for (uint64_t next = r->first; e == 0 && next <= r->last;) {
+        struct segment s;
+        const int file = tiers_open_copy(d, next, &s);
+        const struct packed *p = file >= 0 ? tiers_packed(d, file) : NULL;
+
+        if (p == NULL)
+            return file;
+        e = s.first == next && p->segment->range.last <= r->last ? packed_copy(w, p, p->segment)
+                                                                 : -ENOENT;
+        if (e == -EILSEQ)
+            e = tiers_unavailable("the archive's copy is truncated or altered, too");
+        next = p->segment->range.last + 1;
+        d->ops->close(d, file);
+    }
+    return e;
+}
+
 static int write_pack(struct pack_job *j, struct disk *from, struct pack_output *o,
                       const uint8_t hash_key[HASH_KEY_BYTES])
 {
     const struct byte_sink sink = pack_output_sink(o);
     struct pack_writer *w;
-    uint64_t last;
+    uint64_t last = j->request.last;
     int e = pack_writer_open(&w, &sink, hash_key, packed_access()->ring, j->error);
 
     if (e < 0)
@@ -42,7 +65,8 @@ static int write_pack(struct pack_job *j, struct disk *from, struct pack_output 
     /* After -EILSEQ the packer tries the other origins, which so also do without the index. */
     if (j->request.origin == PACK_FROM_FRAMES)
         pack_writer_accept_offers(w);
-    e = pack_segments_as(w, from, &j->request, &last);
+    e = j->is_unlisted ? copy_archived(&j->request, from, w)
+                       : pack_segments_as(w, from, &j->request, &last);
     if (e == 0)
         e = last == j->request.last ? finish_pack(j, w, o) : -ENOENT;
     pack_writer_close(w);
@@ -200,31 +224,16 @@ void pack_job_end(struct pack_job *j, struct disk *d)
         (void)d->ops->sync_dir(d);
 }
 
-/* Copies the frames of the bucket's segments, which must begin and end where the request does. */
-static int copy_stubs(void *arg, struct disk *d, struct pack_writer *w)
-{
-    const struct pack_request *r = arg;
-    int e = 0;
-
-    for (uint64_t next = r->first; e == 0 && next <= r->last;) {
-        struct segment s;
-        const int file = tiers_open_stub(d, next, &s);
-        const struct packed *p = file >= 0 ? tiers_packed(d, file) : NULL;
-
-        if (p == NULL)
-            return file;
-        e = s.first == next && p->segment->range.last <= r->last ? packed_copy(w, p, p->segment)
-                                                                 : -ENOENT;
-        next = p->segment->range.last + 1;
-        d->ops->close(d, file);
-    }
-    return e;
-}
-
 int pack_job_fetch(struct disk *d, uint64_t first, uint64_t last)
 {
     assert(first > 0 && first <= last);
-    return pack_job_fetch_by(d, last, copy_stubs, &(struct pack_request){ .first = first, last });
+    return pack_job_fetch_by(d, last, copy_archived,
+                             &(struct pack_request){ .first = first, last });
+}
+
+const struct pack_name *pack_job_unlisted(const struct log *l)
+{
+    return tiers_unlisted_pack(&l->segments, l->config.base.index + 1, UINT64_MAX);
 }
 
 /* A node that has just taken a base has no segment to lead into. */
@@ -251,8 +260,8 @@ int pack_job_fetch_by(struct disk *d, uint64_t last, pack_job_fill fill, void *a
     struct segment s;
     int e = segment_list_read(&list, d);
 
-    if (e == 0) /* a node without stubs must not get the marker of packs */
-        e = tiers_open_stub(d, last, &s);
+    if (e == 0) /* a node without an archive must not get the marker of packs */
+        e = tiers_open_copy(d, last, &s);
     if (e >= 0) {
         const struct byte_sink sink = pack_output_sink(&o);
 

@@ -36,6 +36,7 @@ struct pack_policy {
 struct pack_job {
     struct pack_request request;
     bool uses_stripes; /* for the segments that are not packed yet */
+    bool is_unlisted;  /* it replaces a pack that cannot be opened, by the bucket's segments */
     struct pack_name name;
     uint64_t bytes; /* of the new file */
     struct pack_range range;
@@ -63,11 +64,15 @@ int pack_job_commit_closed(struct pack_job *j, struct disk *d);
 void pack_job_end(struct pack_job *j, struct disk *d);
 
 /* For a log that lacks the segments with these records: makes a pack of the bucket's copies, and
- * unpacks none to the disk. -ENOENT: the stubs have none that fit. */
+ * unpacks none to the disk. -ENOENT: it has none that fit. */
 int pack_job_fetch(struct disk *d, uint64_t first, uint64_t last);
 /* The same, but fill() gives the writer the segments. */
 typedef int (*pack_job_fill)(void *arg, struct disk *d, struct pack_writer *w);
 int pack_job_fetch_by(struct disk *d, uint64_t last, pack_job_fill fill, void *arg);
+
+/* A long log opens without a look at its older segments. Returns the last pack that was too damaged
+ * to be listed then, or NULL. */
+const struct pack_name *pack_job_unlisted(const struct log *l);
 
 /* Removes local packs that others contain, and stubs that retention has passed. */
 int pack_job_tidy(struct disk *d);

@@ -249,6 +249,8 @@ int pack_job_plan(struct pack_job *ret, struct disk *d, struct pack_policy *poli
 {
     struct look l = { .disk = d, .policy = policy, .page = aligned_alloc(LOG_ALIGN, LOG_ALIGN) };
     int e = l.page != NULL ? tiers_list_reached(&l.list, d) : -ENOMEM;
+    const struct pack_name *unlisted =
+        tiers_unlisted_pack(&l.list, policy->rewrite, policy->rewrite);
     size_t due;
 
     while (l.end + 1 < l.list.n && l.list.at[l.end + 1].first - 1 <= policy->last)
@@ -258,7 +260,13 @@ int pack_job_plan(struct pack_job *ret, struct disk *d, struct pack_policy *poli
     assert(l.begin <= l.end);
     policy->wait_ns = 0;
     due = find_due(&l);
-    if (e == 0) {
+    if (e == 0 && unlisted != NULL && unlisted->last <= policy->last) {
+        *ret = (struct pack_job){ .request = { .first = unlisted->first, .last = unlisted->last },
+                                  .is_unlisted = true,
+                                  .pack = { *unlisted },
+                                  .packs = 1 };
+        e = 1;
+    } else if (e == 0) {
         const struct span s = due < l.end ? choose(&l, due) : choose_tiny(&l);
 
         e = s.from < s.to && s.to <= l.end;

@@ -144,7 +144,7 @@ int tiers_unpack(struct disk *d, const struct segment *s)
 /* Fetches the segment with this record, if it leads to the local one after it. */
 static int fetch_segment(struct disk *d, uint64_t first, uint64_t index, struct segment *ret)
 {
-    const int from = tiers_open_stub(d, index, ret);
+    const int from = tiers_open_copy(d, index, ret);
     const struct pack_segment *s = from >= 0 ? tiers_packed(d, from)->segment : NULL;
     const struct segment *next, *same;
     uint8_t digest[SHA256_BYTES];

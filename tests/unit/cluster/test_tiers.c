@@ -428,6 +428,20 @@ static void a_lost_pack_comes_from_the_bucket_as_a_pack(void **state)
     assert_int_equal(verify(), 0);
 }
 
+static void a_pack_that_cannot_be_listed_is_replaced_while_the_log_is_open(void **state)
+{
+    struct pack_policy p = { .last = 30, .rewrite = 8 };
+
+    assert_int_equal(pack_to(30), 0);
+    upload(1, 30);
+    rot_pack(true);
+    tiers_forget(t.disk);
+    assert_int_equal(log_check_segments(t.disk, 8, 8, t.config.segment_bytes, &t.damage), -EILSEQ);
+    assert_true(t.damage.missing && t.damage.first == 1 && t.damage.to == 30);
+    assert_int_equal(run_job(&p, PACK_FROM_BUCKET), 1);
+    assert_int_equal(reopen(), RECORDS);
+}
+
 /* A start overlooks a gap in the middle of a long log, so the log's list has it, too. */
 static void segments_that_are_mended_after_a_start_are_packed_again(void **state)
 {
@@ -743,6 +757,7 @@ int main(void)
         TEST(damage_in_a_pack_is_described_for_a_repair),
         TEST(a_damaged_pack_is_written_anew_from_the_bucket),
         TEST(a_log_that_does_not_open_is_mended_from_the_bucket),
+        TEST(a_pack_that_cannot_be_listed_is_replaced_while_the_log_is_open),
         TEST(a_lost_pack_comes_from_the_bucket_as_a_pack),
         TEST(segments_that_are_mended_after_a_start_are_packed_again),
         TEST(a_missing_pack_is_damage_to_readers_wherever_it_was),

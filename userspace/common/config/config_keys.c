@@ -361,7 +361,8 @@ const struct config_key config_keys[] = {
       "A segment that is older than this is sealed, even if it is not full." },
     { "log.scrub_bytes_per_s", TYPE_SIZE, AT(log.scrub_bytes_per_s), 0, 16 * GiB, "10MiB",
       "How fast the scrubber reads old segments in the background to detect corruption. Damaged "
-      "records are fetched from another node. 0: no scrubbing." },
+      "records are fetched from another node or the bucket. 0: only what readers find is "
+      "repaired." },
     { "log.scrub_pause_s", TYPE_NUMBER, AT(log.scrub_pause_s), 1, 2592000, "3600",
       "Pause between two passes of the scrubber." },
     { "log.pack_padded_after_s", TYPE_NUMBER, AT(log.pack_padded_after_s), 0, 31622400, "60",

@@ -7,12 +7,16 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
+#include "base/clock.h"
 #include "base/crypto/keyring.h"
 #include "base/text_fault.h"
 #include "cluster/disk/tiers.h"
 #include "query/index/describe.h"
 #include "store/unpacked.h"
+
+#define CATALOG_NS (10 * NS_PER_S)
 
 static_assert(TIERS_ERROR_BYTES == BUCKET_WHY_BYTES && KEYRING_ERROR_BYTES == BUCKET_WHY_BYTES,
               "sentences are passed on in place");
@@ -160,6 +164,58 @@ static void on_refused(void *arg, const char *locator, uint64_t offset)
         suspect(a, &l);
 }
 
+/* Prefers a pack that a node has verified. The repair checks any pack against the hash chain. */
+static const struct catalog_object *find_copy(const struct catalog *c, uint64_t index)
+{
+    const struct catalog_object *found = NULL;
+
+    CATALOG_EACH (o, c) {
+        if (o->first <= index && index <= o->last && catalog_is_usable(o) &&
+            !o->has[CATALOG_LOST] && (found == NULL || !catalog_is_good(found)))
+            found = o;
+    }
+    return found;
+}
+
+static int list_catalog(struct archive_access *a, struct bucket_call *call)
+{
+    int e;
+
+    if (clock_monotonic_ns() < a->catalog_until_ns)
+        return 0;
+    catalog_fini(&a->catalog);
+    e = catalog_list(&a->catalog, a->bucket, call, 0);
+    if (e == 0)
+        a->catalog_until_ns = clock_monotonic_ns() + CATALOG_NS;
+    return e;
+}
+
+static int on_locate(void *arg, uint64_t index, struct pack_name *ret, uint64_t *ret_bytes,
+                     char ret_locator[STUB_LOCATOR_BYTES], char error[TIERS_ERROR_BYTES])
+{
+    struct archive_access *a = arg;
+    struct bucket_call call = { .stop = &a->stops };
+    struct catalog_object o = { 0 };
+    struct bucket_object object;
+    int e;
+
+    pthread_mutex_lock(&a->catalog_lock);
+    e = list_catalog(a, &call);
+    if (e == 0)
+        o = *(find_copy(&a->catalog, index) ?: &o);
+    pthread_mutex_unlock(&a->catalog_lock);
+    if (e == 0 && o.first == 0)
+        return -ENOENT;
+    e = e ?: catalog_locate(a->bucket, &call, &o, &object);
+    e = e ?: locator_write(ret_locator, STUB_LOCATOR_BYTES, a->bucket, &call, &object, 0);
+    if (e < 0)
+        return text_fail(error, TIERS_ERROR_BYTES, -EREMOTEIO, "%s", call.why);
+    *ret =
+        (struct pack_name){ o.first, o.last, XXH3_64bits(ret_locator, strlen(ret_locator)), true };
+    *ret_bytes = object.bytes;
+    return 0;
+}
+
 int archive_access_open(struct archive_access **ret, const struct config *config,
                         char why[BUCKET_WHY_BYTES])
 {
@@ -187,6 +243,7 @@ int archive_access_open(struct archive_access **ret, const struct config *config
                                              .read_range = on_read_range,
                                              .announce = on_announce,
                                              .refused = on_refused,
+                                             .locate = a->bucket != NULL ? on_locate : NULL,
                                              .describe = store_describe,
                                              .stripe = store_stripe,
                                              .arg = a });
@@ -196,8 +253,10 @@ int archive_access_open(struct archive_access **ret, const struct config *config
 
 void archive_access_stop(struct archive_access *a)
 {
-    if (a != NULL)
-        cache_stop(a->cache);
+    if (a == NULL)
+        return;
+    a->stops = true;
+    cache_stop(a->cache);
 }
 
 void archive_access_close(struct archive_access *a)
@@ -206,6 +265,7 @@ void archive_access_close(struct archive_access *a)
         return;
     tiers_set_access(&(struct tiers_access){ 0 });
     cache_close(a->cache);
+    catalog_fini(&a->catalog);
     for (unsigned i = 0; i < ACCESS_BUCKETS_MAX; i++)
         bucket_close(a->other[i]);
     bucket_close(a->bucket);

@@ -33,6 +33,12 @@ struct archive_access {
     pthread_mutex_t lock;
     struct job *archiver; /* a suspect wakes it; NULL: there is none */
     struct bucket *other[ACCESS_BUCKETS_MAX];
+
+    /* A repair asks for one segment after the other, so the bucket's list is kept for a while. */
+    _Atomic bool stops;
+    pthread_mutex_t catalog_lock;
+    struct catalog catalog;
+    uint64_t catalog_until_ns;
 };
 
 /* Borrows the configuration. Loads the keys, but asks no bucket. */

@@ -371,7 +371,8 @@ static int skim(struct frame_reader *r, const struct sealed_pack *p, const struc
     char error[PACK_ERROR_BYTES];
     int e = r->unpacker == NULL ? unpacker_open(&r->unpacker) : 0;
 
-    return e < 0 ? e : pack_skim_frame(p->pack, &p->source, f, r->unpacker, ret, error);
+    e = e ?: pack_skim_frame(p->pack, &p->source, f, r->unpacker, ret, error);
+    return tiers_note_result(e, f->range.first);
 }
 
 /* Copies of the wanted events take less of the cache than the records, but more time. That does
