@@ -137,9 +137,19 @@ def recorded(symbol, **more):
 
 BYBIT_STREAM = json.dumps({"topic": "publicTrade.SUSDT", "ts": MS, "data": [
     {"T": MS, "s": "SUSDT", "S": "Buy", "v": "1", "p": "2", "L": "PlusTick", "i": "a"}]})
+BYBIT_BOOK = json.dumps({"topic": "orderbook.500.SUSDT", "type": "snapshot", "ts": MS, "cts": MS,
+                         "data": {"s": "SUSDT", "b": [["1", "2"]], "a": [["3", "4"]], "u": 1}})
+
+
+def recorded_kline(volume):
+    return json.dumps({"e": "kline", "E": MS, "s": "SUSDT", "k": {
+        "t": MS, "T": MS + 59999, "s": "SUSDT", "i": "1m", "o": "1", "c": "2", "h": "3", "l": "1", "v": volume,
+        "n": 4, "x": True}})
 
 
 @pytest.mark.parametrize("name, text, symbols", [
+    ("recorded", recorded_kline("5.00000000"), ["SUSDT"]), ("books", BYBIT_BOOK.replace("SUSDT", "SUSD"), ["SUSD"]),
+    ("recorded", BYBIT_BOOK + "\n" + BYBIT_STREAM.replace('"L": "PlusTick", ', ""), ["SUSDT", "SUSDT"]),
     ("SUSD1-trades-1.csv", f"7,3,1,3,{MS},true", ["SUSD1_PERP"]),
     ("SUSDT_240329-1m-2024-01.csv", KLINE % "1.5", ["SUSDT_240329"]),
     ("SUSDT-1m-2024-01.csv", KLINES + KLINE % "1.00001234", ["SUSDT_PERP"]),
@@ -155,7 +165,7 @@ def test_a_file_that_shows_its_market_gets_the_symbols_of_the_collector(name, te
 @pytest.mark.parametrize("name, text", [
     ("SUSDT-1m-2024-01.csv", KLINE % "1.5"), ("spot/SUSDT-1m-2024-01.csv", KLINES + KLINE % "1.5"),
     ("recorded", recorded("SUSDT", X="MARKET")), ("recorded", recorded("SUSDT", e="aggTrade")),
-    ("recorded", BYBIT_STREAM)])
+    ("recorded", BYBIT_STREAM), ("books", BYBIT_BOOK), ("recorded", recorded_kline("5.001"))])
 def test_a_file_that_may_be_of_either_market_needs_the_option(name, text):
     path = write(name, text)
     said = send(path, "--skip-bad", code=4)[1]

@@ -154,14 +154,35 @@ static bool is_bybit_perpetual(struct send_events *e)
     return has_number && has_symbol;
 }
 
-/* Has a recording members that only futures have? It may have both markets, and books that no
- * message tells apart. */
-static bool has_futures(const char *format, const char *text)
+/* Bybit's books and klines are alike in both markets, so only trades or a category show spot. */
+static bool may_be_bybit_futures(const char *text)
+{
+    const bool shows_spot =
+        strstr(text, "\"publicTrade.") != NULL || strstr(text, "\"spot\"") != NULL;
+
+    return !shows_spot || strstr(text, "Tick\"") != NULL || strstr(text, "\"linear\"") != NULL;
+}
+
+/* Does Binance's first kline lack the decimals of spot in its volume? */
+static bool has_futures_kline(const char *text)
+{
+    const char *kline = strstr(text, "\"kline\"");
+    const char *volume = kline != NULL ? strstr(kline, "\"v\"") : NULL;
+
+    if (volume == NULL)
+        return false;
+    volume += strlen("\"v\"");
+    volume += strspn(volume, ": \"0123456789");
+    return *volume != '.' || strspn(volume + 1, "0123456789") != SPOT_DECIMALS;
+}
+
+/* May a recording have futures? It may have both markets, and books that no message tells apart. */
+static bool may_have_futures(const char *format, const char *text)
 {
     if (strcmp(format, "bybit") == 0)
-        return strstr(text, "Tick\"") != NULL || strstr(text, "\"linear\"") != NULL;
+        return may_be_bybit_futures(text);
     return strstr(text, "\"X\"") != NULL || strstr(text, "\"pu\"") != NULL ||
-           strstr(text, "\"bookTicker\"") != NULL ||
+           strstr(text, "\"bookTicker\"") != NULL || has_futures_kline(text) ||
            (strstr(text, "\"aggTrade\"") != NULL && strstr(text, "\"M\"") == NULL);
 }
 
@@ -180,7 +201,7 @@ static enum send_market market_of(struct send_events *e)
     if (strcmp(format, "bybit-trades") == 0)
         return is_bybit_perpetual(e) ? SEND_MARKET_FUTURES : SEND_MARKET_PLAIN;
     if (strcmp(format, "binance-stream") == 0 || strcmp(format, "bybit") == 0)
-        return has_futures(format, e->layout.text) ? SEND_MARKET_DOUBTFUL : SEND_MARKET_PLAIN;
+        return may_have_futures(format, e->layout.text) ? SEND_MARKET_DOUBTFUL : SEND_MARKET_PLAIN;
     /* The other files have their symbol in their name, but for those of books. */
     if (o->table.symbol != NULL || (strcmp(format, "binance-depth") != 0 &&
                                     !send_market_has_namesake(e, name, strcspn(name, "-"))))
