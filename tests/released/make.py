@@ -939,6 +939,21 @@ def loads(target: str) -> None:
     pack("loads", home, expected, target)
 
 
+def crashes(target: str) -> None:
+    """The checkpoint has one crash of the table's writer, and the mark of a second one waits for the next start."""
+    home = os.path.join(WORK, "crashes")
+    node = kept_node(home, 1, {"node.id": 1})
+    node.start()
+    keep_events(node)
+    node.cli("config", "set", "table.crashes", "3@1767225600000000000")
+    fill_until_checkpoint(node)
+    expected = contents(node)
+    node.kill()
+    with open(os.path.join(node.data, "table-crashed"), "xb") as mark:
+        os.utime(mark.fileno(), (1767225700, 1767225700))
+    pack("crashes", home, expected, target)
+
+
 def schemas(target: str) -> None:
     home = os.path.join(WORK, "schemas")
     node = kept_node(home, 1, {"node.id": 1})
@@ -1162,7 +1177,8 @@ def make(target: str, *parts: str) -> None:
                   audit, editions, saved, claims, three, regions, packed_regions, secret_regions, commands,
                   schema_regions, cluster_commands, requests, streams, wide, homes, grants, unfinished, withdrawn,
                   narrow, groups, skips, rollbacks, fixed, long_list, spilled, reopened, reopened_stream, heartbeats,
-                  joining, paused, protocol, dismissed, settled, loads, schemas, bodies, stripes, configuration, scores):
+                  joining, paused, protocol, dismissed, settled, loads, crashes, schemas, bodies, stripes,
+                  configuration, scores):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions, schema_regions)):
             write(target)
 

@@ -421,6 +421,19 @@ def test_loads(commit: str, has_checkpoint: bool) -> None:
     expect(b"duplicates  1" in node.cli(*send, "UTC", "--round", "8").stdout, "the same reading")
 
 
+@released("crashes.tar.xz")
+@pytest.mark.parametrize("has_checkpoint", (True, False))
+def test_crashes(commit: str, has_checkpoint: bool) -> None:
+    """a recorded crash of the table's writer and the mark of another one stop the table"""
+    home, expected = unpacked(commit, "crashes")
+    node = kept_node(home, 1, {"table.url": os.path.join(home, "lake")})
+    if not has_checkpoint:
+        shutil.rmtree(os.path.join(node.data, "checkpoint"))
+    node.start()
+    wait_until(lambda: "on node 3, and again on node 1" in node.status().table.problem, "the table has stopped")
+    holds(node, expected)
+
+
 @released("schemas.tar.xz")
 @pytest.mark.parametrize("has_checkpoint", (True, False))
 def test_schemas(commit: str, has_checkpoint: bool) -> None:
