@@ -65,6 +65,22 @@ def stored(source):
     return list(client.subscribe(where={"source": [source]}, start="first", end="now"))
 
 
+def newest_first():
+    """Tables that list their newest row first are stored oldest first, also among rows of one time."""
+    frame = trades(600_000).assign(price=lambda f: f.index + 1, time=lambda f: f.time.dt.floor("ms"))
+    pq.write_table(pa.table(frame[::-1].reset_index(drop=True)), "newest.parquet")
+    for source, rows in ("newest", frame), ("newest-few", frame[:5000]), ("newest-async", frame[:5000]):
+        if source == "newest-async":
+            asyncio.run(client.send_async(rows[::-1], source=source))
+        else:
+            client.send("newest.parquet" if rows is frame else rows[::-1], source=source)
+        assert client.query(source=source).to_pandas().price.tolist() == rows.price.tolist()
+    assert client.send(frame[:5000], source="newest-few").duplicates == 5000
+    with raises(sluice.DataError, "cannot be reversed"):
+        client.send(pa.table(frame[:5000][::-1].reset_index(drop=True)).to_reader(), source="newest-stream")
+    assert stored("newest-stream") == []
+
+
 def kinds_of_tables():
     """The same rows in every form are the same events."""
     frame = trades(3000)

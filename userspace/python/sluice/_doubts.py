@@ -7,15 +7,18 @@ import contextlib
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import timezone
+from decimal import Decimal
 from typing import Any, NamedTuple
 
 from . import _protobuf as pb, _values as values
 from ._errors import DataError
-from ._event import Event, read_event
+from ._event import DETAILS, Event, read_event
 from ._input import chunks, is_event, piece_of
+from ._order import Order, place_of, samples_of
 from ._rows import ATTRIBUTE, Chunk, Rules, is_copy, plain_name
 
 HELD_CHUNKS_MAX = 32  # a longer call is encoded a second time
+DECODED_MAX, SNAPSHOTS_MIN, ENOUGH = 8192, 4, 16  # for Prices
 UNREADABLE = ValueError, TypeError, LookupError, AttributeError, ArithmeticError  # the node will refuse such an event
 MINUTE_NS, DAY_NS = 60 * 10 ** 9, 86400 * 10 ** 9
 CONFIRM = '. To confirm the reading, call the column "{0}", and give rename={{"{0}": "{0}"}}'
@@ -82,6 +85,78 @@ class Evidence:
                                 + (CONFIRM.format(name) if name else ""))
 
 
+def begins_negative(event: bytes) -> bool:
+    """Is the first price negative? It follows the detail's tag and length, and has its sign in the lowest bit."""
+    at = place_of(event)[2] + 2
+    at += event[at - 1:at] >= b"\x80"
+    return len(event) > at + 1 and event[at] == 1 << 3 and event[at + 1] & 1 == 1
+
+
+def is_same_period(older: Any, newer: Any) -> bool:
+    """A day's snapshots keep their open, and their range can only grow. Those of the last 24 hours keep their range."""
+    if newer.open == older.open:
+        return bool(newer.high >= older.high and newer.low <= older.low)
+    return bool((newer.high, newer.low) == (older.high, older.low)
+                and abs(newer.open - older.close) > 4 * abs(newer.close - older.close) > 0)
+
+
+class Prices:
+    """Finds signs that give the day's direction, and snapshots of a day, as doubts_prices.c of `sluice send` does.
+
+    Events are decoded only while samples show a negative price, or bars have not proved to be real.
+    """
+
+    def __init__(self) -> None:
+        self.last: dict[bytes, Event] = {}  # by the type and symbol
+        self.steps: dict[bytes, Decimal] = {}  # the last change of the price, without its sign
+        self.decoded = self.near_flips = self.snapshots = self.fresh_bars = 0
+        self.far_flips: list[tuple[str, Decimal, Decimal]] = []
+
+    def add(self, chunk: Chunk) -> None:
+        if not chunk.events or self.decoded == DECODED_MAX:
+            return
+        has_bars = place_of(chunk.events[0])[1].startswith(pb.number(1, DETAILS["bar"].type))
+        has_negative = any(map(begins_negative, samples_of(chunk.events)))
+        for field in chunk.events[:DECODED_MAX - self.decoded]:
+            if not ((has_bars and self.fresh_bars < self.snapshots + ENOUGH)
+                    or (has_negative and self.near_flips < len(self.far_flips) + ENOUGH)):
+                return
+            self.decoded += 1
+            with contextlib.suppress(*UNREADABLE):
+                key, event = place_of(field)[1], read_event(pb.fields(field)[0][1], {})
+                last, self.last[key] = self.last.get(key), event
+                if last:
+                    self.compare(key, last, event)
+
+    def compare(self, key: bytes, last: Event, event: Event) -> None:
+        member = "open" if event.type == "bar" else "bid_price" if event.type == "quote" else "price"
+        before, after = getattr(last, member), getattr(event, member)
+        if before and after:
+            own_step = abs(abs(after) - abs(before))
+            step = max(own_step, self.steps.get(key, own_step))
+            self.steps[key] = own_step or step
+            if (before < 0) != (after < 0) and 10 * step > abs(before):
+                self.near_flips += 1
+            elif (before < 0) != (after < 0) and step:
+                self.far_flips.append((member, before, after))
+        if event.type == "bar" and 0 < abs(event.time_ns - last.time_ns) < DAY_NS // 2:
+            if is_same_period(*((last, event) if last.time_ns < event.time_ns else (event, last))):
+                self.snapshots += event.close != last.close
+            else:
+                self.fresh_bars += 1
+
+    def judge(self, rules: Rules) -> None:
+        if is_copy(rules.used):
+            return
+        for member, before, after in self.far_flips[:1]:
+            if len(self.far_flips) > self.near_flips and member not in rules.confirmed_members():
+                raise DataError(f"{member} jumps from {before} to {after} without passing zero, so its sign may only "
+                                "give a direction, such as the day's: remove the signs" + CONFIRM.format(member))
+        if self.snapshots >= max(SNAPSHOTS_MIN, 3 * self.fresh_bars + 1) and "open" not in rules.confirmed_members():
+            raise DataError("close moves while open, high and low stay those of a longer period, so the rows seem to "
+                            "be snapshots of a day and no bars: send each day's last row" + CONFIRM.format("open"))
+
+
 def check_ids(chunk: Chunk, rules: Rules) -> None:
     """Only the few events with a text like E+11 are decoded."""
     if b"E+" not in b"".join(chunk.events) or is_copy(rules.used):
@@ -140,25 +215,33 @@ def check_columns(items: Sequence[Any], rules: Rules) -> None:
                             f"instruments: give each its own symbol in a column. {confirm}")
 
 
-def checked_chunks(items: Sequence[Any], rules: Rules, on_chunk: Callable[[Chunk], None]) -> Iterable[Chunk]:
-    """Encodes all rows, and raises DataError for a doubt. Returns their chunks."""
+class Checked(NamedTuple):
+    chunks: Iterable[Chunk]  # in the order of the rows
+    is_newest_first: bool  # so they are to be sent as reversed_chunks()
+
+
+def checked_chunks(items: Sequence[Any], rules: Rules, on_chunk: Callable[[Chunk], None]) -> Checked:
+    """Encodes all rows, and raises DataError for a doubt."""
     def encode() -> Iterator[Chunk]:
         return chunks((piece_of(item, rules) for item in items), rules)
 
     note_columns(items, rules)
-    evidence = Evidence(rules)
+    evidence, prices, order = Evidence(rules), Prices(), Order()
     held: list[Chunk] = []
     for chunk in encode():
         if doubt := doubt_of(rules):
             raise DataError(doubt)
         check_ids(chunk, rules)
         evidence.add(chunk)
+        prices.add(chunk)
+        order.add(chunk.events)
         on_chunk(chunk)
         if len(held) <= HELD_CHUNKS_MAX:
             held.append(chunk)
     evidence.judge()
+    prices.judge(rules)
     check_columns(items, rules)
     if len(held) <= HELD_CHUNKS_MAX:
-        return held
+        return Checked(held, order.judge())
     rules.rewind()
-    return encode()
+    return Checked(encode(), order.judge())

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from . import _protobuf as pb
-from ._doubts import checked_chunks
+from ._doubts import Checked, checked_chunks
 from ._epochs import Record, is_restore_between, latest_epoch, latest_record
 from ._errors import HiddenRowsWarning, LoadRange, Refusal, RefusedError, RollbackError, SendResult, UnavailableError
 from ._event import Named
@@ -21,6 +21,7 @@ from ._hidden import HiddenBars
 from ._input import Handover, chunks, is_at_hand, is_event, is_iterator, is_table, items_of, piece_of
 from ._log import log
 from ._network import REFUSALS, Cluster, Connection, Patience
+from ._order import Order, reversed_chunks
 from ._progress import Progress
 from ._rows import PLACEHOLDER, UNKNOWN_TYPE, Chunk, Rules, renumbered, source_of
 
@@ -103,8 +104,9 @@ class Load:
 
 
 def span(*parts: Sequence[int]) -> range:
-    """The shortest range with all rows of these ascending sequences."""
-    return range(min(part[0] for part in parts), max(part[-1] for part in parts) + 1)
+    """The shortest range with all rows of these sequences, each of which ascends or descends."""
+    ends = [part[at] for part in parts for at in (0, -1)]
+    return range(min(ends), max(ends) + 1)
 
 
 class Tally:
@@ -180,7 +182,7 @@ class Tally:
             log.warning("%d rows were refused, such as row %d: %s", self.result.refused, row, message)
 
     @staticmethod
-    def judged(items: Sequence[Any], rules: Rules, check: bool) -> Iterable[Chunk]:
+    def judged(items: Sequence[Any], rules: Rules, check: bool) -> Checked:
         """As checked_chunks(). With `check`, an invalid row also stops the call before any row is sent."""
         trial, valid = Tally(), []
 
@@ -410,15 +412,20 @@ class Sender(Tally, Pipeline):
         rules.set_own_types(connection.type_numbers())
         is_guarded = connection.compares_rows and (self.history or is_table(data))
 
-        def deliver(given: Iterable[Chunk]) -> None:
-            self.deliver(guard.watch(given) if is_guarded else given, connection)
+        def deliver(given: Iterable[Chunk], is_newest_first: bool = False) -> None:
+            watched = guard.watch(given) if is_guarded else given
+            self.deliver(reversed_chunks(watched) if is_newest_first else watched, connection)
+
+        def deliver_once(given: Iterable[Chunk]) -> None:
+            """A live feed may begin with its latest trades, newest first, and must not stop for that."""
+            deliver(map(Order().check_stream, given) if self.history or is_table(data) else given)
 
         if is_event(data):
             self.deliver(chunks([piece_of(data, rules)], rules), connection)
         elif is_at_hand(items := items_of(data)):
-            deliver(self.judged(list(items), rules, check))
+            deliver(*self.judged(list(items), rules, check))
         else:
-            self.follow(items, Handover(rules, deliver))
+            self.follow(items, Handover(rules, deliver_once))
 
     def follow(self, items: Iterable[Any], handover: Handover) -> None:
         """What the iterator has given is stored also if it raises, and after Ctrl-C."""

@@ -16,11 +16,13 @@ from collections.abc import AsyncIterable, Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 from . import _protobuf as pb
+from ._doubts import Checked
 from ._errors import Error, SendResult, WindowFullError, require
 from ._guard import Guard
-from ._input import Piece, chunks, is_at_hand, is_event, is_iterator, is_stream, items_of
+from ._input import Piece, chunks, is_at_hand, is_event, is_iterator, is_stream, is_table, items_of
 from ._log import SENDER
 from ._network import REUSE_S, Cluster, Pool
+from ._order import Order, reversed_chunks
 from ._rows import Chunk, Rules, chunk_of, encode_event, encode_in_loop, source_of
 from ._send import DUPLICATE, WINDOW_ROWS, Batch, Pipeline, Tally
 
@@ -202,6 +204,7 @@ class Call(Tally):
         self.taken = 0  # rows of this pass over the data
         self.has_types = False
         self.is_in_table = False  # some rows of an item may not be taken yet
+        self.order: Order | None = None  # follows rows that can be read only once
         self.changed = asyncio.Event()
         self.error: BaseException | None = None
 
@@ -251,10 +254,18 @@ class Call(Tally):
             await self.changed.wait()
 
     async def run(self, data: Any, is_read_once: bool, check: bool) -> None:
+        checked, self.order = None, None
         if not is_event(data) and not is_read_once and is_at_hand(items := items_of(data)):
-            await self.check(list(items), check)
+            checked = await self.check(list(items), check)
+        elif self.courier.history or is_table(data):  # as in Sender.run()
+            self.order = Order()
         try:
-            await self.take_all(data)
+            if checked and checked.is_newest_first:
+                has_tables = not all(map(is_event, items))
+                await self.take_chunks(reversed_chunks(self.guard.watch(checked.chunks) if has_tables
+                                                       else checked.chunks))
+            else:
+                await self.take_all(data)
             await self.wait_while(self.is_pending)
         except (Exception, asyncio.CancelledError) as e:
             if isinstance(e, Exception) or is_read_once:
@@ -262,13 +273,15 @@ class Call(Tally):
             raise
         self.raise_error()
 
-    async def check(self, items: list[Any], check: bool) -> None:
+    async def check(self, items: list[Any], check: bool) -> Checked:
         """A short list of events needs no thread, so that the rows of concurrent calls keep their order."""
         if len(items) <= TURN_ROWS and all(map(is_event, items)):
-            await encode_in_loop(self.judged, items, self.rules, check)
+            checked = await encode_in_loop(self.judged, items, self.rules, check)
         else:
-            await asyncio.to_thread(self.judged, items, self.rules, check)
-        self.rules.rewind()
+            checked = await asyncio.to_thread(self.judged, items, self.rules, check)
+        if not checked.is_newest_first:  # the rows will be encoded again
+            self.rules.rewind()
+        return checked
 
     async def settle(self, seconds: float | None) -> None:
         """Waits for the rows that an iterator has already given. Logs what the exception under way does not tell."""
@@ -294,6 +307,8 @@ class Call(Tally):
     async def take(self, item: Any) -> None:
         if is_event(item):
             chunk = chunk_of([await encode_in_loop(encode_event, item, self.rules)], self.taken, self.rules)
+            if self.order:
+                self.order.check_stream(chunk)
             if chunk.rows and self in self.courier.queue:
                 self.courier.append(Row(self, self.taken, chunk.events[0]))
                 self.taken += 1
@@ -304,7 +319,10 @@ class Call(Tally):
             if self.taken % TURN_ROWS == 0:
                 await asyncio.sleep(0)
             return
-        slices = self.guard.watch(table_chunks(item, self.rules, self.taken))
+        slices = table_chunks(item, self.rules, self.taken)
+        await self.take_chunks(self.guard.watch(map(self.order.check_stream, slices) if self.order else slices))
+
+    async def take_chunks(self, slices: Iterator[Chunk]) -> None:
         self.is_in_table = True
         while not self.error and (rows := await asyncio.to_thread(lambda: next(slices, None))):
             await self.queue(rows)
