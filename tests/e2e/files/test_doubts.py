@@ -245,7 +245,7 @@ def test_a_single_late_value_is_judged_too(tmp_path: Path, is_json: bool, name: 
     rows = [{"Date": "24-Mar-13", "Time": "12:59:58", "Price": f"110.{i % 32:02}", "Size": "250", "Side": "buy",
              "Status": "Completed", "Correction": "0", "TradeId": str(10**10 + i), "Millis": "", "Note": "x" * 400}
             for i in range(700)]
-    rows += [rows[-1] | {name: value} for value in late.split()]
+    rows += [rows[-1] | {"TradeId": str(2 * 10**10 + i), name: value} for i, value in enumerate(late.split())]
     table = [",".join(rows[0]), *(",".join(row.values()) for row in rows)]
     lines = [json.dumps(row) for row in rows] if is_json else table
     assert len("".join(lines[:650])) > 256 * 1024

@@ -1,6 +1,7 @@
 """test_readings.py - `sluice send` reads a file rightly where its values settle a doubt. Otherwise it refuses the file,
 and the option that it names gives the right events."""
 import datetime
+import itertools
 import json
 import re
 import shlex
@@ -75,6 +76,33 @@ def as_json(text: str) -> str:
     return json.dumps([dict(zip(names, row)) for row in rows])
 
 
+def timed(clocks: Iterable[str], form: str = "{day} {clock}:00", names: str = "Time", count: int = 3) -> str:
+    """Trades at these times of several days."""
+    return trades(names, *(form.format(day=day, clock=clock) for day, clock in
+                           itertools.product(days(DAY, 1, count), clocks)))
+
+
+def polled(rows: Iterable[tuple[float, ...]], symbols: Iterable[str] = "A") -> str:
+    """Each minute has these open, high, low and last prices for all symbols."""
+    return table(f"Time,Symbol,{OHLC}", (f"{1709649000 + 60 * i},{symbol}," + ",".join(map(str, row))
+                                         for i, row in enumerate(rows) for symbol in symbols))
+
+
+def minutes(count: int, late_s: dict[int, int], length_s: int = 60, symbols: str = "A") -> str:
+    """Bars from 14:30, of which some of the first symbol are stamped late."""
+    return table(f"Time,Symbol,{OHLC},Volume", (
+        f"{1709649000 + length_s * i + late_s.get(i, 0) * (symbol == 'A')},{symbol},{BAR},{SIZES[i % 12]}"
+        for i in range(count) for symbol in symbols))
+
+
+def upended(text: str) -> str:
+    names, *rows = text.splitlines()
+    return table(names, rows[::-1])
+
+
+DAYTIME = ["09:30", "10:15", "11:00", "12:30", "14:00", "15:59"]
+SNAPSHOTS = [(200, 201 + i // 3, 199, 200 + i * 7 % 5 / 4) for i in range(12)]
+MINUTE_NS = 60 * 10**9
 NIGHT = ["21:00", "22:00", "23:00", "00:10", "09:00", "10:00", "14:00"]
 MONTH_ENDS = ["2024-01-31", "2024-02-29", "2024-03-28", "2024-04-30"]
 HOLIDAY_WEEKS = ["2024-01-02", "2024-01-08", "2024-01-16", "2024-01-22", "2024-01-29"]
@@ -119,6 +147,33 @@ CASES: dict[str, Case] = {
     "time: the newest day first": Case(
         trades("Date,Time", *(f"2024-03-0{d},{t}:00" for d in (7, 6) for t in sorted(NIGHT))), UTC, "timestamp",
         ["07T00:10"]),
+    **{f"time: backwards each day, {name}": Case(text, zone, "timestamp", [], "runs backwards by hours",
+                                                 "--map Time=timestamp") for name, text, zone in [
+        ("in one column", timed(NIGHT), UTC),
+        ("on one day", timed(NIGHT, count=1), UTC),
+        ("newest first", upended(timed(NIGHT)), UTC),
+        ("with an offset", timed(["17:00", "20:00", "23:59", "00:01", "09:00", "15:00"], "{day}T{clock}:00-06:00"), ""),
+        ("by a short clock", timed(["09:30", "11:00", "12:59", "01:00", "02:30", "03:59"], "{day}T{clock}:00Z"), ""),
+        ("beside the session", timed((f"{t}:00,{'Night' if t > '15' else 'Day'}" for t in NIGHT), "{day} {clock}",
+                                     "Time,Part"), UTC),
+        ("as Unix times", trades("Time", *(str(1709596800 + 86400 * d + 3600 * h) for d in range(3)
+                                           for h in (21, 22, 23, 1, 9, 10, 14))), "")]},
+    "time: days ascend, each newest first": Case(timed(DAYTIME[::-1]), UTC, "timestamp", ["05T15:59"],
+                                                 "while the days ascend", "--row-order newest"),
+    **{f"time: {name}": Case(text, UTC, "size", SIZES) for name, text in [
+        ("each day by venue", timed((f"{t}:00,{v}" for v in "NQ" for t in DAYTIME), "{day} {clock}", "Time,Venue")),
+        ("each day by account", timed((f"{t}:00,{v}" for v in "12" for t in DAYTIME), "{day} {clock}", "Time,Account")),
+        ("a late report each day", timed(["09:30", "11:00", "12:30", "14:00", "09:45", "14:01", "15:59"])),
+        ("late reports each day", timed(["09:30", "11:00", "12:30", "14:00", "09:45", "09:50", "14:01", "15:59"])),
+        ("the hour that comes twice", timed(["00:30", "01:10", "01:50", "01:05", "01:40", "02:30", "03:00"])),
+        ("the newest page first", trades("Time", *(f"2024-03-0{5 + h // 24} {h % 24:02}:00:00"
+                                                   for page in (24, 16, 8, 0) for h in range(page, page + 8)))),
+        ("each symbol in turn", table("Time,Symbol,Price,Size", (
+            f"{day} {t}:00,{s},10.5,{SIZES[i]}" for day in days(DAY, 1, 3) for s in "AB"
+            for i, t in enumerate(DAYTIME))))]},
+    "time: all newest first": Case(upended(timed(DAYTIME)), UTC, "timestamp", ["07T15:59"]),
+    "time: years ascend, each newest first": Case(
+        trades("Date", *days("2023-12-29", -1, 9), *days("2024-01-12", -1, 9)), "", "timestamp", ["12-29"]),
     "time: day and month swapped in some rows": Case(
         trades("Date", "2024-10-03", "2024-11-03", "2024-12-03", *days("2024-03-13", 1, 6)), "",
         refusal="jump back and forth"),
@@ -173,6 +228,31 @@ CASES: dict[str, Case] = {
         "--bar-time", "--bar-time end"),
     "bars: snapshots of a day": Case(sized("Open,High,Low,Last,Volume", "10,22,9,1{i}.5,{total}", 6), "--bar-length 1m",
                                      refusal="snapshots"),
+    **{f"bars: snapshots {name}": Case(text, "--bar-time start", "type", ["bar"], "seem to be snapshots",
+                                       "--map Open=open") for name, text in [
+        ("without a volume", polled(SNAPSHOTS)),
+        ("newest first", upended(polled(SNAPSHOTS))),
+        ("after a quiet night", polled([SNAPSHOTS[0]] * 100 + SNAPSHOTS)),
+        ("of the last 24 hours", polled((190 + i / 8, 210, 180, 200 + i % 3 / 4) for i in range(12)))]},
+    "bars: snapshots of many symbols, as trades": Case(
+        polled(SNAPSHOTS, [f"S{i}" for i in range(100)]), "--bar-length 1m --bar-time start", "price", [200],
+        "--type trade --map Close=price", "--type trade --map Close=price"),
+    **{f"bars: {name}": Case(text, "", "type", ["bar"]) for name, text in [
+        ("flat stretches", polled([(10,) * 4] * 70 + [(10, 11, 10, 11), (11, 11, 10, 10)] * 5 + [(10,) * 4] * 9)),
+        ("a peg", polled((1000 + i // 3 % 2, 1001, 999, 999 + i * 7 % 3) for i in range(60))),
+        ("a few with one open", polled(SNAPSHOTS[:6] + [(200 + i, 202 + i, 199 + i, 201 + i) for i in range(1, 9)]))]},
+    **{f"bars: {name}": Case(text, "", "lengthNs", [length * MINUTE_NS] * 5) for name, length, text in [
+        ("one late", 1, minutes(390, {90: 3})), ("the first one late", 1, minutes(390, {0: 3})),
+        ("one early, newest first", 1, upended(minutes(390, {90: -1}))),
+        ("a few late among symbols", 5, minutes(78, {7: 3, 8: 40, 50: 200}, 300, "ABC"))]},
+    "bars: one late day": Case(bars("Time", [f"{d}T00:00:0{3 * (d[-2:] == '20')}Z" for d in days(DAY, 1, 40)]), "",
+                               "lengthNs", [1440 * MINUTE_NS]),
+    "bars: many late": Case(minutes(60, {i: i % 7 for i in range(0, 60, 3)}), "", refusal="too uneven"),
+    "bars: shorter ones at the end": Case(minutes(200, {197: -240, 198: -480, 199: -720}, 300), "",
+                                          refusal="too uneven"),
+    **{f"bars: weeks on Sunday, as {word}s": Case(
+        bars("Date", days("2024-03-03", 7, 4)), "", "timestamp", [first], "on the Sunday before it or on its last day",
+        f"--bar-time {word}") for word, first in (("start", "03-03T00"), ("end", "02-26T00"))},
 
     **{f"size: {name}": Case(sized(f"Price,{name}", "10.5,{n}"), "", "size", SIZES)
        for name in ("Trade Qty", "No. of shares", "q")},
@@ -206,6 +286,18 @@ CASES: dict[str, Case] = {
     "price: power": Case(priced(42, 18, 0, -1, 35), "", "price", [42, 18, 0, -1]),
     "price: oil that falls below 0 late": Case(table("Time,Symbol,Price,Size", (
         f"{1709649000 + i},A,{(1800 - i) / 100},1" for i in range(2000))), "", "price", [18]),
+    **{f"price: signs of {name}": Case(text, "", refusal="without passing zero", mend=f"--map {column}")
+       for name, column, text in [
+        ("the day's direction", "Price=price", priced(54200, 54100, 54000, -53900, -53800, -53900, 54000)),
+        ("bars", "Open=open", polled((p, p, p, p) for p in (541, 540, 542, -539, -538, -537, 543))),
+        ("a single late flip", "Price=price", table("Time,Symbol,Price,Size", (
+            f"{1709649000 + i},A,{(5400 + i % 7) * (1 if i < 15000 else -1)},1" for i in range(15010))))]},
+    "price: a spread that bounces around zero": Case(priced(0.25, -0.25, 0.25, 0.5, 0.25, -0.25, -0.5, 0.25), "",
+                                                     "price", [0.25, -0.25]),
+    "price: power that jumps across zero": Case(priced(42, 41.5, -40, 12, -3.5, 30, 31), "", "price", [42, 41.5, -40]),
+    "price: oil on one day": Case(priced(20.11, 19.87, 18.27, -37.63, 10.01), "", "size", SIZES),
+    "price: a spread and its reverse": Case(table("Time,Symbol,Price,Size", (
+        f"{T[i]},{'AB'[i % 2]},{(-1) ** i * (50 + i)},1" for i in range(9))), "", "price", [50, -51]),
     "price: a bar of 0": Case(table(f"Date,Symbol,{OHLC},Volume", [f"{DAY},A,0,0,0,11,0", f"2024-03-06,A,{BAR},0"]), "",
                               "open", [10]),
     "price: quotes of -1": Case(
@@ -236,6 +328,23 @@ CASES: dict[str, Case] = {
         trades("Time,Action", f"{T[0]},Buy", f"{T[1]},Buy Cancelled", f"{T[2]},Short Term Gain", f"{T[3]},Buy to Open"),
         "", "timestamp", [":30", ":33"], "--only 'Action=Buy,Buy to Open' ", "--only 'Action=Buy,Buy to Open'"),
     "row: a late bad one": Case(sized("Price,Size", "10.5,{n}") + f"\n{T[12]},A,x,1", "", refusal='"x"'),
+    "row: a trade for each party": Case(
+        table("Time,Symbol,TradeId,Party,Price,Size", (f"{T[i]},A,7{i},{party},10.5,{SIZES[i]}" for i in range(6)
+                                                       for party in ("Mine", "Theirs"))), "", "size", SIZES,
+        'id "70" is also in line', "--only Party=Mine"),
+    **{f"row: a trade twice, {name}": Case(table("Time,Symbol,TradeId,No,Flag,Price,Size", [
+        *(f"{1709649000 + i // 9},A,{ident % (1000 + i)},{i},N,10.5,1" for i in range(count)),
+        f"{1709659000},A,{ident % 1000},{count},X,10.5,1"]), options, "size", [1], 'differ in "Flag"',
+        "--map Flag=attributes.Flag") for name, count, ident, options in [
+        ("far apart", 20000, "%d", ""),
+        ("in a skipped column", 20, "%x-e", "--other-columns skip")]},
+    **{f"row: {name}": Case(table("Time,Symbol,Venue,TradeId,Party,Price,Size", rows), "", "size", [1, 1])
+       for name, rows in [
+        ("ids for each symbol", [f"{T[0]},A,N,7,x,10.5,1", f"{T[0]},B,N,7,y,10.5,1"]),
+        ("ids for each venue", [f"{T[0]},A,N,7,x,10.5,1", f"{T[0]},A,Q,7,y,10.5,1"]),
+        ("ids for each day", [f"{T[0]},A,N,7,x,10.5,1", "2024-03-06T14:30:00Z,A,N,7,y,10.5,1"]),
+        ("ids of 0", [f"{T[0]},A,N,0,x,10.5,1", f"{T[0]},A,N,0,y,10.5,1"]),
+        ("one id for a sweep", [f"{T[0]},A,N,7,x,10.5,1", f"{T[0]},A,N,7,x,10.75,1"])]},
     "row: only sides": Case(trades("Time,Action", f"{T[0]},Buy", f"{T[1]},Sell Short"), "", "size", SIZES[:2]),
     "row: --only names no column": Case(trades("Time", T[0]), "--only State=Done", refusal='no column "State"'),
     "row: ids like 1.0 and 1.1": Case(
@@ -397,3 +506,13 @@ def test_rows_that_are_left_out_are_counted_and_a_pipe_does_not_wait_until_them(
         wait_until(lambda: int(node.cli("query", "--count", "--source", "file").stdout) == 2, "the rows before a pause")
         summary = json.loads(pipe.communicate()[0])
     assert (pipe.returncode, summary["accepted"], summary["filtered"], summary["footers"]) == (0, 2, 2, 1)
+
+
+def test_weeks_that_begin_on_sunday_answer_a_query_for_weeks(tmp_path: Path) -> None:
+    (tmp_path / "file").write_text(yahoo(days("2024-03-03", 7, 4)) + "\n")
+    assert "on the Sunday before it" in dry_run(tmp_path, "--symbol A")[0].stderr
+    with Node("weeks") as node:
+        node.cli("send", str(tmp_path / "file"), "--symbol", "A", "--bar-time", "start", "--address",
+                 f"127.0.0.1:{node.port}")
+        answer = node.cli("query", "--bars", "1w", "--time-zone", "UTC", "--format", "csv").stdout.decode()
+    assert re.findall(r"(2024-\d\d-\d\d)T", answer) == days("2024-03-04", 7, 4)

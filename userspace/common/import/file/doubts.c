@@ -11,6 +11,8 @@
  *   doubts_unit.c      it gives prices or sizes a unit
  *   doubts_quotes.c    the columns of quotes are in another order than their names
  *   doubts_order.c     the times go back and forth in a way that shows a misreading
+ *   doubts_prices.c    signs give a direction, or bars are snapshots of a day
+ *   doubts_ids.c       one trade has two rows
  *   doubts_symbol.c    the symbol may be another column, or only a part of the instrument
  *   doubts_strays.c    a JSON record has a key that the first records lack
  *
@@ -229,6 +231,25 @@ static void doubts_find(struct doubts *d)
     doubts_bars_check(d);
     doubts_numbers_check(d);
     doubts_order_check(d);
+    doubts_prices_check(d);
+}
+
+void plan_row_add(struct plan *p, const struct plan_row *row, plan_doubt_fn on_doubt, void *arg)
+{
+    struct plan_last *last = &p->order.last[row->series % PLAN_ORDER_SLOTS];
+    const uint64_t ns = row->fields->ns;
+
+    if (last->series != row->series) {
+        p->order.series += last->series == 0;
+        *last =
+            (struct plan_last){ .series = row->series, .first_ns = ns, .latest_ns = ns, .ns = ns };
+    }
+    doubts_prices_add(&p->prices, last, row);
+    if (ns != last->ns)
+        doubts_order_add(p, last, row);
+    last->ns = ns;
+    if (p->trades.columns > 0 && row->fields->type == sluice_v1_EventType_TRADE)
+        doubts_ids_add(p, row, on_doubt, arg);
 }
 
 void plan_doubts_find(const struct plan *p, const struct layout *l,

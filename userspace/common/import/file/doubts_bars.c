@@ -70,7 +70,11 @@ static void stamp_check(const struct doubts *d, const struct survey_column *time
         return;
     if (start != NULL)
         doubts_mend(d, start, (start->first_kinds & SURVEY_DAY) != 0 ? "day" : "timestamp", time);
-    if (start != NULL || (d->plan->stamp != PLAN_STAMP_START && !has_end_column(d)))
+    if (start == NULL && (d->plan->stamp == PLAN_STAMP_START || has_end_column(d)))
+        return;
+    if (d->plan->stamp == PLAN_STAMP_SUNDAY)
+        doubts_say(d, "%s has " PLAN_SUNDAY_DOUBT, SHOW(time));
+    else
         doubts_say(d, "%s %s: --bar-time start or --bar-time end says which it is", SHOW(time),
                    d->plan->stamp == PLAN_STAMP_END
                        ? "seems to be the end of each bar, and not its start"

@@ -84,11 +84,19 @@ void doubts_unit_name_check(const struct doubts *d, const struct survey_column *
 void doubts_spelling_check(const struct doubts *d, const struct survey_column *c);
 void doubts_symbol_check(const struct doubts *d);
 void doubts_order_check(const struct doubts *d);
+void doubts_prices_check(const struct doubts *d);
+/* Do the chosen times seem to be of a 12-hour clock without AM and PM? */
+bool doubts_has_short_clock(const struct doubts *d);
 /* Does the column move only one way within each symbol, as a running total does? */
 bool doubts_runs_like_total(const struct doubts *d, const struct survey_column *c);
 /* For all prices and sizes together. */
 void doubts_numbers_check(const struct doubts *d);
 void doubts_quotes_check(const struct doubts *d);
+
+/* The parts of plan_row_add(). `last` does not have the row's time yet. */
+void doubts_order_add(struct plan *p, struct plan_last *last, const struct plan_row *row);
+void doubts_prices_add(struct plan_prices *p, struct plan_last *last, const struct plan_row *row);
+void doubts_ids_add(struct plan *p, const struct plan_row *row, plan_doubt_fn on_doubt, void *arg);
 
 /* doubts_bars.c */
 const struct survey_column *doubts_bar_start_find(const struct doubts *d);

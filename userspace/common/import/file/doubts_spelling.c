@@ -16,16 +16,23 @@ static bool has_size_with_k(const struct doubts *d)
     return false;
 }
 
+bool doubts_has_short_clock(const struct doubts *d)
+{
+    const struct survey_column *c = d->time;
+    const uint32_t hours_1_to_12 = 0x1ffe;
+
+    return c->has_hour_wrapped && (c->hours & ~hours_1_to_12) == 0 &&
+           d->plan->options.part_column[TABLE_PART_HALF_DAY] == 0 &&
+           strpbrk(strchr(c->first, ':') ?: "", "MmZ+") == NULL;
+}
+
 /* Returns the rest of a sentence about the values of a chosen column, or NULL. */
 static const char *second_reading(const struct doubts *d, const struct survey_column *c)
 {
     const bool is_time = c == d->time;
     const bool is_size = plan_is_size(doubts_field(d, c));
-    const uint32_t hours_1_to_12 = 0x1ffe;
 
-    if (is_time && c->has_hour_wrapped && (c->hours & ~hours_1_to_12) == 0 &&
-        d->plan->options.part_column[TABLE_PART_HALF_DAY] == 0 &&
-        strpbrk(strchr(c->first, ':') ?: "", "MmZ+") == NULL)
+    if (is_time && doubts_has_short_clock(d))
         return "is read as a 24-hour clock, but seems to start again after noon: add AM and PM in "
                "the file";
     if (is_time && d->plan->options.part_column[TABLE_PART_HALF_DAY] == 0 &&

@@ -17,7 +17,8 @@
 #define MINUTE_NS      (60 * NS_PER_S)
 #define HOUR_NS        (60 * MINUTE_NS)
 #define TIMES_KEPT_MAX 8192u
-#define BARS_SEEN_MIN  5u /* gaps of one length show the length of the bars */
+#define BARS_SEEN_MIN  5u  /* gaps of one length show the length of the bars */
+#define STRAY_ROWS_MIN 20u /* one of so many rows may be stamped early or late */
 
 /* The gaps between the times of rows that follow each other. */
 struct gaps {
@@ -135,6 +136,65 @@ static uint64_t length_of(const struct plan *p, const struct gaps *g)
                : 0;
 }
 
+static int times_compare(const void *a, const void *b)
+{
+    return (*(const uint64_t *)a > *(const uint64_t *)b) -
+           (*(const uint64_t *)a < *(const uint64_t *)b);
+}
+
+/* Sorts the numbers, and returns the most common one other than 0, or 0. */
+static uint64_t most_common(uint64_t *number, size_t n)
+{
+    uint64_t found = 0;
+    size_t longest = 0;
+
+    qsort(number, n, sizeof *number, times_compare);
+    for (size_t i = 0, run = 0; i < n; i++) {
+        run = i > 0 && number[i] == number[i - 1] ? run + 1 : 1;
+        if (number[i] != 0 && run > longest) {
+            longest = run;
+            found = number[i];
+        }
+    }
+    return found;
+}
+
+/* Returns the most common gap, if it is the length once the few times off its grid are left out, or
+ * else 0. Shorter bars among the others are off the grid too, but follow each other closely. */
+static uint64_t length_without_strays(const struct plan *p, struct gaps *g)
+{
+    const size_t n = MIN(g->times, TIMES_KEPT_MAX);
+    uint64_t *const ns = g->kept, scratch[TIMES_KEPT_MAX], stray_ns = 0;
+    struct gaps regular = { 0 };
+
+    qsort(ns, n, sizeof *ns, times_compare);
+    for (size_t i = 0; i < n; i++)
+        scratch[i] = i > 0 ? ns[i] - ns[i - 1] : 0;
+    const uint64_t gap_ns = most_common(scratch, n);
+
+    if (gap_ns == 0)
+        return 0;
+    /* A change of the clocks moves the grid of longer bars by an hour. */
+    const uint64_t grid_ns = gap_ns % HOUR_NS == 0 ? HOUR_NS : gap_ns;
+
+    for (size_t i = 0; i < n; i++)
+        scratch[i] = ns[i] % grid_ns + 1;
+    const uint64_t phase_ns = most_common(scratch, n) - 1;
+
+    for (size_t i = 0; i < n; i++) {
+        if (ns[i] % grid_ns == phase_ns)
+            gaps_add(&regular, ns[i]);
+        else if (ns[i] != stray_ns && ns[i] - stray_ns < gap_ns / 2)
+            return 0;
+        else
+            stray_ns = ns[i];
+    }
+    return regular.times < n && (n - regular.times) * STRAY_ROWS_MIN <= n &&
+                   length_of(p, &regular) == gap_ns
+               ? gap_ns
+               : 0;
+}
+
 /* Returns false unless the length is in whole seconds. */
 static bool length_set(struct plan *p, uint64_t ns)
 {
@@ -195,9 +255,9 @@ static void length_need(struct plan *p, const struct gaps *g)
 
 static void length_find(struct plan *p, struct layout *l, bool are_times_settled)
 {
-    const struct gaps g = gaps_read(p, l);
+    struct gaps g = gaps_read(p, l);
 
-    if (length_set(p, length_of(p, &g)))
+    if (length_set(p, length_of(p, &g) ?: length_without_strays(p, &g)))
         return;
     /* If the plan has asked for what the times lack, they may show the length afterwards. */
     if (are_times_settled || g.last_ns >= FORM_1971_NS)
@@ -225,13 +285,18 @@ bool plan_is_last_day(int32_t day, uint64_t length_ns)
                                               : length_ns >= 28 * FORM_DAY_NS && of_month >= 24;
 }
 
+bool plan_is_sunday_week(int32_t day, uint64_t length_ns)
+{
+    return length_ns == 7 * FORM_DAY_NS && date_weekday(day) == 0;
+}
+
 /* For bars of a day or longer. A date names a whole day. Other times of daily bars prove
  * nothing. */
 static enum plan_stamp days_stamp(const struct plan *p, const uint64_t *ns, size_t n)
 {
     const struct survey_column *time = plan_column(p, "timestamp");
     const bool has_clock = time != NULL && (time->kinds & SURVEY_AFTER_MIDNIGHT) != 0;
-    size_t midnights = 0, last_days = 0;
+    size_t midnights = 0, last_days = 0, sundays = 0;
 
     for (size_t i = 0; i < n; i++) {
         /* The midnight of another zone is nearest to that of the same date in UTC. */
@@ -239,11 +304,15 @@ static enum plan_stamp days_stamp(const struct plan *p, const uint64_t *ns, size
 
         midnights += ns[i] % FORM_DAY_NS == 0;
         last_days += plan_is_last_day((int32_t)day, p->length_ns);
+        sundays += plan_is_sunday_week((int32_t)day, p->length_ns);
     }
+    if (2 * sundays > n)
+        return PLAN_STAMP_SUNDAY;
     if (p->length_ns > FORM_DAY_NS)
         return 2 * last_days > n ? PLAN_STAMP_END : PLAN_STAMP_START;
-    return time == NULL || (time->hours != 0 && !has_clock) || midnights == n ? PLAN_STAMP_START
-                                                                              : PLAN_STAMP_UNKNOWN;
+    return time == NULL || (time->hours != 0 && !has_clock) || (n - midnights) * STRAY_ROWS_MIN <= n
+               ? PLAN_STAMP_START
+               : PLAN_STAMP_UNKNOWN;
 }
 
 /* How surely a session, or a file, begins or ends at this time and not one bar beside it. */
@@ -283,12 +352,6 @@ static enum plan_stamp sessions_stamp(const struct plan *p, const uint64_t *ns, 
     return starts >= enough && starts > 3 * ends ? PLAN_STAMP_START
            : ends >= enough && ends > 3 * starts ? PLAN_STAMP_END
                                                  : PLAN_STAMP_UNKNOWN;
-}
-
-static int times_compare(const void *a, const void *b)
-{
-    return (*(const uint64_t *)a > *(const uint64_t *)b) -
-           (*(const uint64_t *)a < *(const uint64_t *)b);
 }
 
 static enum plan_stamp stamp_find(const struct plan *p, struct gaps *g, bool is_all)

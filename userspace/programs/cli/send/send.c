@@ -180,6 +180,10 @@ static const struct flag flags[] = {
     { "dry-run", NULL, FLAG_BOOL(dry_run),
       "send nothing: check all rows, show how the first ones are understood,\n"
       "and print a mapping to start from" },
+    { "row-order", "oldest|newest",
+      FLAG_CHOICE(row_order, "oldest|newest", .min = SEND_ORDER_OLDEST, .in_full = true),
+      "which row the input lists first, if its times do not show that, or it\n"
+      "is a pipe. With newest, it is read to its end, and sent from there" },
     { "restart", NULL, FLAG_BOOL(restart),
       "send the files from their beginning, whatever an earlier run has done" },
     { "replace", NULL, FLAG_BOOL(replaces, .in_full = true),

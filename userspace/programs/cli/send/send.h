@@ -2,7 +2,7 @@
  * send.h - shared by the parts of `sluice send`.
  *
  * send.c          options, and the steps of a run
- * send_check.c    reads the files once before anything is sent
+ * send_check.c    reads the files once before anything is sent, and reverses newest-first ones
  * send_run.c      the loop that paces
  * send_files.c    goes through the files and their members, and opens a reader for each
  * send_recognise.c finds out what a file has
@@ -47,6 +47,8 @@
 #include "cli/files/mapped_file.h"
 #include "cli/generate/generate.h"
 #include "cli/load/digest_map.h"
+#include "cli/load/row_order.h"
+#include "cli/load/row_stack.h"
 #include "cli/print/histogram.h"
 #include "base/options/command_line.h"
 #include "import/csv/read_csv.h"
@@ -101,6 +103,8 @@ enum send_market {
 
 enum { SEND_SAID_SPOT = 1, SEND_SAID_FUTURES }; /* values of --market */
 
+enum send_order { SEND_ORDER_UNSAID, SEND_ORDER_OLDEST, SEND_ORDER_NEWEST };
+
 #define SEND_FOREVER_S 1e9 /* retry_s of `--retry forever`, and the highest value of other times */
 
 struct send_options {
@@ -118,6 +122,7 @@ struct send_options {
     unsigned files_n;
     bool recognises; /* files were given without --json or --csv */
     bool dry_run, restart;
+    enum send_order row_order;
     const char *list, *rejects;
     int market;                       /* 0: not said */
     struct capture_choice choice;     /* of --group */
@@ -188,6 +193,15 @@ struct send_batch {
 
 enum send_kept_use { SEND_KEPT_UNUSED, SEND_KEPT_WRITES, SEND_KEPT_READS };
 
+/* A member that is sent from its last row to its first. */
+struct send_reversal {
+    bool is_on;           /* for the member that was opened last */
+    uint64_t events_left; /* to be read of it; 0: the stack has them all */
+    int end;              /* what follows its events: 0, or the error at which it broke off */
+    struct row_stack stack;
+    struct wire row; /* with --rejects: the text of the event that was given last */
+};
+
 /* --- send_events.c --- */
 struct send_events {
     const struct send_options *options;
@@ -257,7 +271,7 @@ struct send_events {
     bool uuid_said, left_out_said;
     unsigned notices_said; /* enum csv_notice */
     struct zone
-        *namesake_zone; /* the one that people also mean by --time-zone; see send_time_check() */
+        *namesake_zone; /* the one that people also mean by --time-zone; see send_row_check() */
     bool has_doubt;     /* `error` has the doubts about the member */
     unsigned row_notices_said; /* those of notices_said that send_notices_check() has printed */
     bool expects_symbols;      /* the member has a column of symbols, or an event with one */
@@ -272,6 +286,11 @@ struct send_events {
     uint64_t member_events;      /* that were read of it, if `kept` is there */
     uint64_t kept_bytes_read;    /* with SEND_KEPT_READS: for send_files_bytes_read() */
     bool kept_ends_line;         /* and for send_events_behind() */
+
+    struct row_order order;     /* of the open member, while it is read for the first time */
+    struct digest_map reversed; /* the checked members to reverse, with their events_left */
+    struct send_reversal reversal;
+    bool is_misordered; /* a doubt about the order has stopped the input, and its last events */
 };
 /* Returns 0, or an enum send_exit after an error message on stderr. send_events_close() must follow
  * in any case. */
@@ -288,6 +307,8 @@ uint64_t send_events_behind(const struct send_events *e);
 /* Appends one event. Returns 1, 0 if there are no more, -EINVAL for a bad line (see e->error),
  * -ECANCELED after a signal, or another error (see e->error). */
 int send_events_next(struct send_events *e, struct send_batch *batch);
+/* The same in the order of the rows, also for a member that is reversed. */
+int send_events_next_listed(struct send_events *e, struct send_batch *batch);
 /* Does the run go on after this error of send_events_next()? */
 bool send_events_skips(const struct send_events *e, int rc);
 /* Appends a suffix to the id of event i. `event` is that event or a copy, with room to grow. */
@@ -419,13 +440,13 @@ int send_notices_check(struct send_events *e, unsigned of_row);
 int send_doubts_check(struct send_events *e);
 /* Looks for further doubts in a planned member. rc: the reader's result for its next record. */
 int send_doubts_follow(struct send_events *e, int rc);
-/* Notes the time of each event, and checks it against a --time-zone like EST. */
-int send_time_check(struct send_events *e, const uint8_t *event, size_t bytes);
+/* Compares each event with the earlier ones, and its time with a --time-zone like EST. */
+int send_row_check(struct send_events *e, const struct row_fields *f);
 /* Returns -EINVAL for market data without a symbol in a member that expects symbols. Otherwise
  * it returns as they do. */
-int send_symbol_check(struct send_events *e, const uint8_t *event, size_t bytes);
+int send_symbol_check(struct send_events *e, const struct row_fields *f);
 /* Returns -EINVAL for a trade whose price of 0 or -1 seems to stand for none, or else 0. */
-int send_price_check(struct send_events *e, const uint8_t *event, size_t bytes);
+int send_price_check(struct send_events *e, const struct row_fields *f);
 /* Is it a file of BitMEX that was recognised as Bybit's, which has the same columns? */
 bool send_is_bitmex(const struct send_events *e);
 /* Warns once a run about a recognised file with a count of ticks beside a volume of 0. */
@@ -623,6 +644,14 @@ void send_kept_follow(struct send_events *e, const struct send_batch *batch, int
 /* Returns the bytes of the member's next event, and otherwise as send_events_next(). */
 int send_kept_next(struct send_events *e, uint8_t *to, bool *ret_is_scaled);
 void send_kept_close(struct send_kept *k); /* safe on NULL */
+/* For each member that was opened. */
+void send_order_begin(struct send_events *e);
+/* For each event of a member that is read for the first time, and after the last of them. `series`
+ * is as for row_order_add(). These two return 0, or as send_doubt(). */
+int send_order_add(struct send_events *e, const struct row_fields *f, uint64_t series);
+int send_order_end(struct send_events *e, uint64_t events_max);
+/* As send_kept_next(), for a member that is reversed. It writes behind the batch's events. */
+int send_reversed_next(struct send_events *e, struct send_batch *batch);
 
 /* --- send_compare.c --- */
 struct send_compare *send_compare_open(struct send_run *r);

@@ -6,7 +6,10 @@
  * The events of long members are kept in a temporary file, from which later passes take them:
  * each struct kept_record is followed by an event, or by struct kept_counts.
  *
- * Memory:  that of one reader, and a few numbers for each file and each long member.
+ * The check also finds the members that list their newest row first. Later passes put all events of
+ * such a member on a stack, each as a struct stacked_row with its bytes and its text.
+ *
+ * Memory:  that of one reader and one stack, and a few numbers for each file and each long member.
  */
 #include "cli/send/send.h"
 
@@ -240,6 +243,148 @@ static struct send_kept *kept_open(const struct send_options *o, const struct se
     return k;
 }
 
+/* --- rows that are newest first --------------------------------------------------------------- */
+
+struct stacked_row {
+    uint64_t place, row_ms; /* as in struct send_events */
+    uint32_t bytes, row_bytes;
+    bool is_scaled;
+};
+
+void send_order_begin(struct send_events *e)
+{
+    const uint64_t *events_max = digest_map_find(&e->reversed, member_key(e));
+    const bool is_reversed_pipe = !e->unpack.is_file && !e->options->dry_run &&
+                                  e->options->row_order == SEND_ORDER_NEWEST && e->capture == NULL;
+
+    e->reversal =
+        (struct send_reversal){ .is_on = is_reversed_pipe || (e->is_checked && events_max != NULL),
+                                .events_left = events_max != NULL ? *events_max : UINT64_MAX };
+}
+
+static int pipe_refuse(struct send_events *e)
+{
+    e->is_misordered = true;
+    return send_doubt(e,
+                      "the rows seem to be newest first, and some share a time, so a bar would "
+                      "get the wrong open and close: --row-order newest sends a pipe's rows "
+                      "from the last one, once it has ended, and --row-order oldest as they come");
+}
+
+/* A stream of an exchange's messages may begin with its latest trades, newest first. */
+int send_order_add(struct send_events *e, const struct row_fields *f, uint64_t series)
+{
+    if (e->options->row_order != SEND_ORDER_UNSAID)
+        return 0;
+    row_order_add(&e->order, f, series);
+    if (e->unpack.is_file || !row_order_is_plainly_reversed(&e->order))
+        return 0;
+    const bool is_stream = e->mapped != NULL && e->is_json && !e->is_planned &&
+                           !e->layout.is_list && e->input.list_depth == 0;
+
+    return is_stream ? 0 : pipe_refuse(e);
+}
+
+int send_order_end(struct send_events *e, uint64_t events_max)
+{
+    if (e->is_checked || e->capture != NULL)
+        return 0;
+    const enum row_order_verdict verdict = e->options->row_order == SEND_ORDER_NEWEST
+                                               ? ROW_ORDER_REVERSED
+                                               : row_order_judge(&e->order);
+
+    if (verdict == ROW_ORDER_AS_LISTED)
+        return 0;
+    /* A mapping may make several events of one book, or build it from the rows before. */
+    if (verdict == ROW_ORDER_MIXED || (e->order.has_loose_books && e->mapped && !e->is_planned)) {
+        e->is_misordered = true;
+        return send_doubt(e,
+                          "%s, so the order of rows with one time is unknown: sort the rows, or "
+                          "send each part as a file of its own. --row-order newest says that such "
+                          "rows are listed newest first, and --row-order oldest that they are not",
+                          verdict == ROW_ORDER_MIXED
+                              ? "some rows are newest first, and others oldest first"
+                              : "order books are listed newest first");
+    }
+    if (e->unpack.is_file)
+        *digest_map_add(&e->reversed, member_key(e)) = events_max;
+    return e->unpack.is_file || !e->order.has_loose_ties ? 0 : pipe_refuse(e);
+}
+
+static int stack_fail(struct send_events *e, int error)
+{
+    return text_fail(e->error, sizeof e->error, -ENOSPC,
+                     "is newest first, and reversing it needs temporary space in %s: %s. Name "
+                     "another directory in $TMPDIR",
+                     getenv("TMPDIR") ?: "/var/tmp", strerror(-error));
+}
+
+/* Moves the batch's last event to the stack. */
+static int event_stack(struct send_events *e, struct send_batch *b)
+{
+    const struct lines *l = send_events_lines(e);
+    const size_t i = --b->n;
+    const bool has_row = e->options->rejects != NULL && l->record_bytes <= CSV_ROW_BYTES_MAX;
+    const struct stacked_row row = { .place = e->place,
+                                     .row_ms = e->row_ms,
+                                     .bytes = (uint32_t)b->event_bytes[i],
+                                     .row_bytes = has_row ? (uint32_t)l->record_bytes : 0,
+                                     .is_scaled = b->scaled[i] };
+    uint8_t *to;
+    const int rc = row_stack_push(&e->reversal.stack, sizeof row + row.bytes + row.row_bytes, &to);
+
+    b->bytes -= row.bytes;
+    if (rc < 0)
+        return stack_fail(e, rc);
+    to = mempcpy(mempcpy(to, &row, sizeof row), b->event[i], row.bytes);
+    if (row.row_bytes > 0)
+        memcpy(to, l->record, row.row_bytes);
+    return 0;
+}
+
+/* Reads the rest of the member. After a bad row that the run skips, the next call goes on. */
+static int stack_fill(struct send_events *e, struct send_batch *batch)
+{
+    struct send_reversal *r = &e->reversal;
+
+    while (r->events_left > 0) {
+        int rc = send_is_interrupted() ? -ECANCELED : send_events_next_listed(e, batch);
+
+        if (rc == 0 || (rc == -EIO && e->options->skip_bad)) {
+            r->events_left = 0;
+            r->end = rc;
+            break;
+        }
+        rc = rc < 0 ? rc : event_stack(e, batch);
+        if (rc < 0)
+            return rc;
+        r->events_left--;
+    }
+    return 0;
+}
+
+int send_reversed_next(struct send_events *e, struct send_batch *batch)
+{
+    struct send_reversal *r = &e->reversal;
+    struct stacked_row row;
+    const uint8_t *piece;
+    int rc = stack_fill(e, batch);
+
+    if (rc < 0)
+        return rc;
+    rc = row_stack_pop(&r->stack, &piece);
+    if (rc <= 0)
+        return rc < 0 ? stack_fail(e, rc) : r->end;
+    memcpy(&row, piece, sizeof row);
+    memcpy(batch->data + batch->bytes, piece + sizeof row, row.bytes);
+    batch->scaled[batch->n] = row.is_scaled;
+    batch->keeps_old_ids = e->keeps_old_ids && e->options->generation == 0;
+    e->place = row.place;
+    e->row_ms = row.row_ms;
+    r->row = wire_init(piece + sizeof row + row.bytes, row.row_bytes);
+    return (int)row.bytes;
+}
+
 /* --- the check -------------------------------------------------------------------------------- */
 
 struct check {
@@ -276,6 +421,7 @@ static int member_check(struct check *c)
 {
     struct send_events *e = &c->run->events;
     struct send_batch *b = c->run->batch;
+    const uint64_t events_before = c->events;
 
     while (!has_enough(c)) {
         const bool is_watched_later = e->kept_use == SEND_KEPT_WRITES && e->kept->watcher != NULL;
@@ -293,7 +439,7 @@ static int member_check(struct check *c)
         if (++c->events % PROGRESS_EVENTS == 0)
             progress_print(c);
     }
-    return 0;
+    return send_order_end(e, c->events - events_before);
 }
 
 static int file_check(struct check *c)

@@ -44,6 +44,7 @@ void send_events_close(struct send_events *e)
     free(e->namesakes);
     digest_map_fini(&e->own_ids);
     digest_map_fini(&e->older_ids);
+    digest_map_fini(&e->reversed);
     zone_close(e->namesake_zone);
     free(e->checked);
     send_kept_close(e->kept);
@@ -155,7 +156,7 @@ const struct lines *send_events_lines(const struct send_events *e)
 
 bool send_events_ready(struct send_events *e)
 {
-    if (e->generate || e->unpack.is_file)
+    if (e->generate || e->unpack.is_file || (e->reversal.is_on && e->reversal.events_left == 0))
         return true;
     if (e->capture)
         return capture_is_ready(e->capture);
@@ -373,7 +374,7 @@ static int generation_append(struct send_events *e, struct send_batch *batch)
     return 1;
 }
 
-int send_events_next(struct send_events *e, struct send_batch *batch)
+int send_events_next_listed(struct send_events *e, struct send_batch *batch)
 {
     const bool is_kept = e->kept_use == SEND_KEPT_READS;
     int rc = is_kept ? kept_next(e, batch) : event_append(e, batch);
@@ -382,16 +383,20 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
         send_kept_follow(e, batch, rc);
     if (rc > 0 && e->options->generation > 0)
         rc = generation_append(e, batch);
+    if ((rc == 0 || rc == -EIO) && !e->generate && send_order_end(e, UINT64_MAX) < 0)
+        return -EILSEQ;
     if (rc <= 0 || e->hidden == NULL || (e->is_checked && !e->options->skip_bad))
         return rc;
     const uint8_t *event = batch->event[batch->n - 1]; /* it begins with the tag of its type */
     const size_t bytes = batch->event_bytes[batch->n - 1];
+    struct row_fields f;
+    const bool is_valid = row_fields_read(&f, event, bytes);
 
-    rc = e->capture == NULL ? send_symbol_check(e, event, bytes) : 0;
-    rc = rc ?: send_price_check(e, event, bytes);
+    rc = e->capture == NULL ? send_symbol_check(e, &f) : 0;
+    rc = rc ?: send_price_check(e, &f);
     rc = rc ?: send_id_check(e, event, bytes);
-    if (rc == 0 && !e->is_checked && e->capture == NULL)
-        rc = send_time_check(e, event, bytes);
+    if (rc == 0 && is_valid && !e->is_checked && e->capture == NULL)
+        rc = send_row_check(e, &f);
     if (rc == 0 && !e->is_checked && (event[1] == sluice_v1_EventType_BAR || e->compares_all))
         rc = send_hidden_check(e, event, bytes);
     if (rc == 0)
@@ -399,4 +404,10 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
     batch->n--;
     batch->bytes -= bytes;
     return rc;
+}
+
+int send_events_next(struct send_events *e, struct send_batch *batch)
+{
+    return e->reversal.is_on ? written_take(batch, send_reversed_next(e, batch))
+                             : send_events_next_listed(e, batch);
 }

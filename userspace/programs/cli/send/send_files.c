@@ -85,6 +85,8 @@ static void member_close(struct send_events *e)
     e->is_open = false;
     e->kept_use = SEND_KEPT_UNUSED;
     e->member_events = 0;
+    row_order_fini(&e->order);
+    row_stack_fini(&e->reversal.stack);
 }
 
 static bool has_ending(const char *name, const char *const *endings)
@@ -265,7 +267,10 @@ int send_member_next(struct send_events *e)
     e->price_floor = e->is_planned && !e->csv.header.is_export
                          ? plan_price_floor(e->plan, &e->options->table)
                          : 0;
+    if (e->is_planned)
+        plan_rows_begin(e->plan, &e->options->table);
     send_hidden_begin(e);
+    send_order_begin(e);
     return 1;
 }
 

@@ -9,6 +9,8 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <string.h>
+#define XXH_INLINE_ALL
+#include <xxhash.h>
 
 #include "base/clock.h"
 #include "base/decimal.h"
@@ -16,6 +18,7 @@
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 
+#define PIPE_JUDGED_MIN 64u /* records */
 #define OVERRIDE_ADVICE(field)                                                                     \
     "--map COLUMN=- leaves the column out, and --map COLUMN=" field                                \
     " keeps the option for rows that have none"
@@ -219,13 +222,11 @@ int send_notices_check(struct send_events *e, unsigned of_row)
     return 0;
 }
 
-int send_symbol_check(struct send_events *e, const uint8_t *event, size_t bytes)
+int send_symbol_check(struct send_events *e, const struct row_fields *f)
 {
-    const uint8_t type = event[1]; /* the event begins with the tag of its type */
-
-    if (type > sluice_v1_EventType_BAR)
+    if (f->type > sluice_v1_EventType_BAR)
         return 0;
-    struct wire symbol = wire_find(wire_init(event, bytes), sluice_v1_Event_symbol_tag);
+    struct wire symbol = wire_init(f->symbol.at, f->symbol.n);
 
     while (wire_left(&symbol) > 0 && *symbol.at == ' ')
         symbol.at++;
@@ -258,21 +259,46 @@ int send_symbol_check(struct send_events *e, const uint8_t *event, size_t bytes)
                       e->name, e->symbolless_line);
 }
 
-int send_price_check(struct send_events *e, const uint8_t *event, size_t bytes)
+/* Returns the event's trade, quote or bar, which usually follows its symbol. */
+static inline struct wire detail_find(const struct row_fields *f)
 {
-    uint64_t value[sluice_v1_Trade_size_tag + 1] = { 0 }, number;
-    char option[PLAN_OPTION_BYTES];
-    uint32_t field;
+    const uint32_t field = f->type == sluice_v1_EventType_TRADE   ? sluice_v1_Event_trade_tag
+                           : f->type == sluice_v1_EventType_QUOTE ? sluice_v1_Event_quote_tag
+                           : f->type == sluice_v1_EventType_BAR   ? sluice_v1_Event_bar_tag
+                                                                  : 0;
+    const uint8_t *end = f->event.at + f->event.n,
+                  *at = f->symbol.n > 0 ? f->symbol.at + f->symbol.n : end;
 
-    if (e->price_floor == 0 || e->capture != NULL)
+    if (field == 0)
+        return wire_init(NULL, 0);
+    if (end - at >= 2 && at[0] == (field << 3 | WIRE_LENGTH) && at[1] < 128 &&
+        at[1] <= end - at - 2)
+        return wire_init(at + 2, at[1]);
+    return wire_find(wire_init(f->event.at, f->event.n), field);
+}
+
+/* Reads the number of this field if it comes next. Otherwise the number is 0. */
+static inline uint64_t number_take(struct wire *w, uint8_t field)
+{
+    uint64_t number = 0;
+
+    if (wire_left(w) == 0 || *w->at != field << 3)
         return 0;
-    const struct wire trade = wire_find(wire_init(event, bytes), sluice_v1_Event_trade_tag);
+    w->at++;
+    return wire_varint(w, &number) ? number : 0;
+}
 
-    for (struct wire w = trade;
-         wire_next_varint(&w, &field, &number) && field <= sluice_v1_Trade_size_tag;)
-        value[field] = number;
-    const double price = (double)wire_unzigzag(value[sluice_v1_Trade_price_tag]) /
-                         (double)decimal_power((unsigned)value[sluice_v1_Trade_price_scale_tag]);
+/* All readers write the fields in the order of their numbers. */
+int send_price_check(struct send_events *e, const struct row_fields *f)
+{
+    char option[PLAN_OPTION_BYTES];
+
+    if (e->price_floor == 0 || e->capture != NULL || f->type != sluice_v1_EventType_TRADE)
+        return 0;
+    struct wire trade = detail_find(f);
+    const int64_t digits = wire_unzigzag(number_take(&trade, sluice_v1_Trade_price_tag));
+    const unsigned scale = (unsigned)number_take(&trade, sluice_v1_Trade_price_scale_tag);
+    const double price = (double)digits / (double)decimal_power(scale);
 
     if (price != 0 && price != -1) {
         e->price_floor = price < e->price_floor ? 0 : e->price_floor;
@@ -280,7 +306,7 @@ int send_price_check(struct send_events *e, const uint8_t *event, size_t bytes)
     }
     const struct wire cancels = wire_find(trade, sluice_v1_Trade_cancels_tag);
 
-    if (value[sluice_v1_Trade_size_tag] == 0 || wire_left(&cancels) > 0)
+    if (number_take(&trade, sluice_v1_Trade_size_tag) == 0 || wire_left(&cancels) > 0)
         return 0;
     return text_refuse(e->error, sizeof e->error,
                        "line %" PRIu64 ": the price %.0f is far from the others, and seems to "
@@ -296,31 +322,14 @@ static const struct namesake {
 } namesakes[] = { { "EST", "America/New_York", "-05:00", -5 * 3600 },
                   { "MST", "America/Denver", "-07:00", -7 * 3600 } };
 
-int send_time_check(struct send_events *e, const uint8_t *event, size_t bytes)
+static int zone_check(struct send_events *e, uint64_t ns)
 {
     const char *zone = e->options->table.time_zone;
-    const struct namesake *n = zone == NULL                           ? NULL
-                               : strcmp(zone, namesakes[0].name) == 0 ? &namesakes[0]
+    const struct namesake *n = strcmp(zone, namesakes[0].name) == 0   ? &namesakes[0]
                                : strcmp(zone, namesakes[1].name) == 0 ? &namesakes[1]
                                                                       : NULL;
-    struct wire w = wire_init(event, bytes);
     char error[ZONE_ERROR_BYTES], time[TEXT_TIME_BYTES_MAX];
-    uint32_t field = 0;
-    uint64_t ns = 0;
-    unsigned type;
 
-    if (n == NULL && (!e->is_planned || !e->plan->has_written_times))
-        return 0;
-    /* All readers write the fields in the order of their numbers. */
-    while (wire_tag(&w, &field, &type) && field < sluice_v1_Event_timestamp_ns_tag &&
-           wire_skip(&w, type))
-        continue;
-    if (field != sluice_v1_Event_timestamp_ns_tag || !wire_fixed64(&w, &ns))
-        return 0;
-    const struct wire symbol = wire_find(w, sluice_v1_Event_symbol_tag);
-
-    if (e->is_planned)
-        plan_order_add(e->plan, e->place, ns, symbol.at, wire_left(&symbol));
     if (n == NULL ||
         (e->namesake_zone == NULL && zone_open(&e->namesake_zone, n->zone, error) < 0) ||
         zone_offset_s(e->namesake_zone, (int64_t)(ns / NS_PER_S)) == n->offset_s)
@@ -334,6 +343,32 @@ int send_time_check(struct send_events *e, const uint8_t *event, size_t bytes)
 }
 
 static void on_doubt(void *events, const char *sentence) { send_doubt(events, "%s", sentence); }
+
+/* A doubt about the columns may have the same cause, and then names it better. */
+static void on_row_doubt(void *events, const char *sentence)
+{
+    if (send_doubts_check(events) == 0)
+        on_doubt(events, sentence);
+}
+
+int send_row_check(struct send_events *e, const struct row_fields *f)
+{
+    const uint64_t series = XXH3_64bits_withSeed(f->symbol.at, f->symbol.n, f->type) ?: 1;
+
+    if (e->is_planned) {
+        const struct plan_row row = { .fields = f,
+                                      .series = series,
+                                      .detail = detail_find(f),
+                                      .line = e->place,
+                                      .cells = e->is_json ? NULL : &e->csv.row,
+                                      .tree = e->is_json ? mapper_tree(e->mapped->mapper) : NULL };
+
+        plan_row_add(e->plan, &row, on_row_doubt, e);
+    }
+    if (e->has_doubt || (e->options->table.time_zone != NULL && zone_check(e, f->ns) < 0))
+        return -EILSEQ;
+    return send_order_add(e, f, series);
+}
 
 int send_doubts_check(struct send_events *e)
 {
@@ -352,7 +387,8 @@ static void on_stray(void *events, const char *sentence)
     send_doubt(e, "line %" PRIu64 "%s: %s", e->mapped->json.line_number, record, sentence);
 }
 
-/* A file is judged again at its end, when all evidence is there. A pipe may never end. */
+/* A file is judged again at its end, when all evidence is there. A pipe may never end, so it
+ * is judged at each new kind of value, and whenever its rows have doubled. */
 int send_doubts_follow(struct send_events *e, int rc)
 {
     struct survey *s = &e->plan->survey;
@@ -364,6 +400,7 @@ int send_doubts_follow(struct send_events *e, int rc)
     if (rc > 0 && s->has_stray)
         plan_strays_find(e->plan, &e->options->table, mapper_tree(e->mapped->mapper), on_stray, e);
     e->records++;
+    is_new |= e->records >= PIPE_JUDGED_MIN && (e->records & (e->records - 1)) == 0;
     if (rc == 0 || (is_new && !e->unpack.is_file))
         return send_doubts_check(e);
     return e->has_doubt ? -EILSEQ : 0;

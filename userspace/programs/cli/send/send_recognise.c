@@ -291,9 +291,10 @@ static void dates_check(struct send_events *e, const struct survey_column *dates
     const struct table_options *o = &e->plan->options;
     const char *length = o->bar_length ?: "1d";
     const int32_t days = strcmp(length, "1d") == 0 ? 1 : strcmp(length, "1mo") == 0 ? 31 : 7;
+    const uint64_t length_ns = form_length_ns(length, strlen(length), 0) ?: FORM_DAY_NS;
     struct survey_walk w;
     char date[SURVEY_VALUE_BYTES];
-    unsigned gaps = 0, long_gaps = 0, fitting_gaps = 0, last_days = 0, all_days = 0;
+    unsigned gaps = 0, long_gaps = 0, fitting_gaps = 0, last_days = 0, sundays = 0, all_days = 0;
     int32_t day, last = 0;
     bool unsaid;
 
@@ -302,8 +303,8 @@ static void dates_check(struct send_events *e, const struct survey_column *dates
         if (local_day_read(o->date_order, date, strlen(date), &day, &unsaid) == 0)
             continue;
         all_days++;
-        last_days +=
-            plan_is_last_day(day, form_length_ns(length, strlen(length), 0) ?: FORM_DAY_NS);
+        last_days += plan_is_last_day(day, length_ns);
+        sundays += plan_is_sunday_week(day, length_ns);
         gaps += last != 0 && day != last;
         long_gaps += last != 0 && abs(day - last) > days + CLOSED_DAYS_MAX;
         fitting_gaps += day != last && abs(day - last) <= days;
@@ -316,6 +317,8 @@ static void dates_check(struct send_events *e, const struct survey_column *dates
                    "the bars would get the length %s, but most dates from \"%s\" on lie further "
                    "apart: --bar-length gives the length (1d, 1w, 1mo, 3mo)",
                    length, dates->first);
+    else if (!e->is_planned && o->bar_time == TABLE_BAR_TIME_UNSAID && 2 * sundays > all_days)
+        send_doubt(e, "dates like \"%s\" are " PLAN_SUNDAY_DOUBT, dates->first);
     else if (!e->is_planned && o->bar_time == TABLE_BAR_TIME_UNSAID && 2 * last_days > all_days)
         send_doubt(e,
                    "dates like \"%s\" seem to be the end of each bar, and not its start: "
@@ -697,6 +700,7 @@ int send_recognise(struct send_events *e)
     e->plan->has_source = o->source != NULL;
     e->plan->keeps_ids = o->allow_missing_ids && !o->udp;
     e->plan->has_now = o->now;
+    e->plan->has_row_order = o->row_order != SEND_ORDER_UNSAID;
     e->plan->round = o->round;
     e->plan->scales_all = o->numbers == FORM_NUMBERS_SCALED;
     e->plan->survey.columns = 0;

@@ -113,17 +113,19 @@ static struct send_rows *rows_new(size_t n, size_t text_bytes)
 void send_rows_add(struct send_batch *batch, const struct send_events *e)
 {
     const struct lines *l = send_events_lines(e);
+    const struct wire row =
+        e->reversal.is_on ? e->reversal.row : wire_init(l->record, l->record_bytes);
 
     if (batch->rows == NULL)
         batch->rows = rows_new(SEND_BATCH_EVENTS_MAX, 4 * CSV_ROW_BYTES_MAX);
     const size_t i = batch->n - 1, at = i == 0 ? strlen(e->name) + 1 : batch->rows->row[i - 1].end;
     /* One object may hold thousands of events. */
-    const size_t bytes = at + l->record_bytes <= 4 * CSV_ROW_BYTES_MAX ? l->record_bytes : 0;
+    const size_t bytes = at + wire_left(&row) <= 4 * CSV_ROW_BYTES_MAX ? wire_left(&row) : 0;
 
     if (i == 0)
         strcpy(batch->rows->text, e->name);
     if (bytes > 0)
-        memcpy(batch->rows->text + at, l->record, bytes);
+        memcpy(batch->rows->text + at, row.at, bytes);
     batch->rows->row[i].line = e->place;
     batch->rows->row[i].at = at;
     batch->rows->row[i].end = at + bytes;

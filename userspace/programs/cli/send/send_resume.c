@@ -121,6 +121,7 @@ static bool name_make(struct send_resume *s, const struct send_events *e)
     fprintf(out, "%s %" PRIu64 " %d %u ", SLUICE_VERSION,
             send_meaning_digest(e, e->options->source), e->options->durability,
             e->options->generation);
+    fputc(e->options->row_order, out);
     fwrite(mapping_ready_list, mapping_ready_list_bytes, 1, out);
     if (fclose(out) == 0) {
         const XXH128_hash_t hash = XXH3_128bits(key, bytes);

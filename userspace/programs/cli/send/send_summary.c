@@ -32,6 +32,8 @@ static uint64_t place_to_go_on(const struct send_run *r, const struct send_total
 {
     if (t->at_risk > 0) /* any earlier event may be gone */
         return r->options->from == SEND_FROM_GENERATOR ? r->options->start : 1;
+    if (r->events.reversal.is_on) /* its first line is sent last */
+        return r->options->from_line ?: 1;
     return t->lost_place < r->next_place ? t->lost_place : r->next_place;
 }
 
@@ -78,6 +80,9 @@ static void rest_print(const struct send_run *r, const struct send_totals *t)
     } else if (t->events == 0) {
         if (*why)
             fprintf(stderr, "sluice send: interrupted before any event was sent\n");
+    } else if (has_lines(r) && r->events.reversal.is_on) {
+        fprintf(stderr, "sluice send: %s%s is sent from its end, so repeat the whole command\n",
+                why, file);
     } else if (!has_lines(r)) {
         fprintf(stderr, "sluice send: %sstopped in %s\n", why, file);
     } else if (o->from != SEND_FROM_GENERATOR)

@@ -123,8 +123,11 @@ static int place_by_date(struct making *m, const struct stored *s, uint64_t *ret
 {
     const int64_t days = (int64_t)(s->number[sluice_v1_Bar_length_ns_tag] / DAY_NS);
     const int64_t slack = months_of(s) > 0 ? 7 : 0; /* for a first day of trading */
+    /* A week that begins on Sunday has six of its days in the next week from Monday. */
+    const bool is_sunday_week =
+        days == 7 && m->periods.from_monday && date_weekday((int32_t)s->date) == 0;
 
-    making_period(m, s->calendar, periods_date_ns(&m->periods, NULL, s->date));
+    making_period(m, s->calendar, periods_date_ns(&m->periods, NULL, s->date + is_sunday_week));
     *ret_ns = m->period.time_ns;
     if (periods_date_ns(&m->periods, NULL, s->date + days - slack) > m->period.until_ns)
         return refuse(m, s, "lies in two periods");
