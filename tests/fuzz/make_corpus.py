@@ -378,5 +378,7 @@ write("body", "scalars", b"\x09" + struct.pack("<d", 187.5) + varints(3 << 3, 2*
       + part(5, b"abc") + part(6, varints(8, 86400, 16, 5)) + varints(300 << 3 | 5) + bytes(4))
 write("body", "lists", b"\x15" + struct.pack("<f", 0.1) + part(8, b"\0") + part(9, varints(1, 7)) + part(10, bytes(8))
       + part(11, varints(8, 2), part(2, part(1), part(1, b"x"))) + part(11))
+write("body", "forms", part(14, varints(8, 1, 16, 5)) + part(15) + part(16, part(1, b"x")) + part(16) + part(11))
+write("body", "groups", varints(20 << 3 | 3, 3 << 3, 1, 11, 12, 20 << 3 | 4) + part(11, varints(75, 76, 8, 2)))
 write("body", "maps", part(12, part(1, b"a.b"), varints(16, 3)) + part(12, part(1, b"a"))
       + part(13, varints(8, 1), part(2, part(1, struct.pack("<2d", 1, float("nan"))))) + part(13))

@@ -29,6 +29,8 @@ static void check_kept(const struct schema_field *was, const struct schema_field
     assert(!has_id ||
            (column_kind(was) == column_kind(now) && schema_is_list(was) == schema_is_list(now)));
     assert((has_id && was->label == now->label) || now->schema->reading > was->schema->reading);
+    assert(was->form == now->form);
+    assert(schema_declare_alike(was, now) || now->schema->reading > was->schema->reading);
     for (uint32_t i = 0; i < was->words; i++)
         assert(strcmp(schema_word_name(now, was->word[i].number), was->word[i].name) == 0);
     for (unsigned i = 0; i < now->children; i++) {

@@ -37,6 +37,7 @@ of every event). No event in them expires, and they have no certificates, so the
     grants         three nodes, of which the last has a token in its file that the first has removed
     unfinished     a flow with more unfinished executions than the offsets of its lanes can list
     scores         a node with the indexes and risk scores of live trades and a backfill, none of them packed
+    defaults       a schema with a declared default, a wrapper and a Duration, in a checkpoint and after it
     bodies         a node with a schema, and a pack whose stripe has the fields of its bodies
     schemas        a schema and a deleted one in a checkpoint, and a change after it
     dismissed      a dismissed gap in a checkpoint, and another one after it
@@ -992,6 +993,25 @@ def scores(target: str) -> None:
     pack("scores", home, expected, target)
 
 
+def defaults(target: str) -> None:
+    home = os.path.join(WORK, "defaults")
+    node = kept_node(home, 1, {"node.id": 1})
+    node.start()
+    keep_events(node)
+    firm = schema_rig.Proto("""syntax = "proto2";
+        import "google/protobuf/wrappers.proto"; import "google/protobuf/duration.proto";
+        message M { optional sint32 qty = 1 [default = -5]; optional string desk = 2 [default = "main"];
+                    optional google.protobuf.DoubleValue cap = 3; optional google.protobuf.Duration took = 4; }""")
+    for name in "early", "late":
+        body = firm["M"](cap={"value": 1.5}, took={"seconds": 2})
+        stored(node.port, [schema_rig.event(firm.register(node, name, "M"), body, name)], host=node.host)
+        if name == "early":
+            fill_until_checkpoint(node)
+    expected = contents(node)
+    node.kill()
+    pack("defaults", home, expected, target)
+
+
 def bodies(target: str) -> None:
     home = os.path.join(WORK, "bodies")
     with kept_node(home, 1, {"node.id": 1, "log.pack_after_s": 0, "log.segment_age_s_max": 1}) as node:
@@ -1178,7 +1198,7 @@ def make(target: str, *parts: str) -> None:
                   schema_regions, cluster_commands, requests, streams, wide, homes, grants, unfinished, withdrawn,
                   narrow, groups, skips, rollbacks, fixed, long_list, spilled, reopened, reopened_stream, heartbeats,
                   joining, paused, protocol, dismissed, settled, loads, crashes, schemas, bodies, stripes,
-                  configuration, scores):
+                  configuration, scores, defaults):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions, schema_regions)):
             write(target)
 

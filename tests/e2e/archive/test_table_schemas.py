@@ -123,6 +123,26 @@ def test_changes() -> None:
         expect("table_rebuilds" not in node.stderr(), "a change has caused a rebuild")
 
 
+def test_declared_defaults() -> None:
+    """rows get a default that is declared later, and Google's types are single columns"""
+    def of_proto2(option: str) -> Proto:
+        return Proto('syntax = "proto2"; package firm; import "google/protobuf/wrappers.proto"; '
+                     'import "google/protobuf/duration.proto"; message Execution { optional int32 qty = 1 %s; '
+                     "optional google.protobuf.StringValue desk = 2; optional google.protobuf.Duration took = 3; }"
+                     % option)
+
+    firm = of_proto2("")
+    with node_with_table("declared") as node:
+        number = firm.register(node)
+        send(node, number, "empty", firm)
+        send(node, number, "full", firm, qty=0, desk={}, took={"seconds": 1, "nanos": 5})
+        expect_equal(Look(node).values, {"empty": (None, None, None), "full": (0, "", 10**9 + 5)}, "the values")
+        of_proto2("[default = 100]").register(node)
+        look = Look(node)
+        expect_equal((look.types, look.values), ({"qty": "int", "desk": "string", "took": "long"},
+                                                 {"empty": (100, None, None), "full": (0, "", 10**9 + 5)}), "the rows")
+
+
 def test_status() -> None:
     """the table is behind until its rows have their values"""
     firm = proto(FIRST)

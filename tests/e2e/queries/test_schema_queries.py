@@ -23,7 +23,7 @@ from google.protobuf.descriptor import FieldDescriptor as Field
 
 import arrow_reader
 from openapi import check_response
-from random_schema import MESSAGE, TIMESTAMP, Time, is_map, random_message, random_proto, values
+from random_schema import MESSAGE, Time, is_map, is_single, random_message, random_proto, values
 from rule_rig import lines, reaches
 from schema_rig import FIRM, Proto, event, execution
 from sluice_node import (SEED, Node, Stream, ev, expect, expect_equal, field, free_port, number_field, stored, trade,
@@ -75,7 +75,7 @@ def as_json(value: Any, of: Any, is_entry: bool = False) -> Any:
         second = datetime.datetime(1970, 1, 1) + datetime.timedelta(seconds=value // 10**9)
         return "%s.%09dZ" % (second.isoformat(), value % 10**9)
     if isinstance(value, float):
-        return shortest(value, of.type == Field.TYPE_FLOAT)
+        return shortest(value, (of.message_type.fields[0] if of.message_type else of).type == Field.TYPE_FLOAT)
     return base64.b64encode(value).decode() if isinstance(value, bytes) else value
 
 
@@ -83,7 +83,7 @@ def leaves(message: Any, path: tuple[str, ...] = (), in_list: bool = False) -> I
     """The paths of the scalars outside of maps, and whether they are in a list."""
     for f in message.fields:
         is_list = in_list or f.label == Field.LABEL_REPEATED
-        if f.message_type is None or f.message_type.full_name == TIMESTAMP:
+        if is_single(f):
             yield (*path, f.name), is_list
         elif not is_map(f):
             yield from leaves(f.message_type, (*path, f.name), is_list)
@@ -132,11 +132,11 @@ def check_field(node: Node, rng: random.Random, wanted: dict[str, Row], path: tu
         expect_equal(groups, collections.Counter(found[0] if found else None for found in have.values()), name)
 
 
-@pytest.mark.parametrize("round_", range(3))
+@pytest.mark.parametrize("round_", range(4))
 def test_random_messages_have_the_values_of_googles_library(round_: int) -> None:
     """in the open segment, in indexes and in packs; the schema comes after the events"""
     rng = random.Random(SEED * 10 + round_)
-    firm = Proto(random_proto(rng, [12, 25, 40][round_]))
+    firm = Proto(random_proto(rng, [12, 25, 40, 25][round_], is_proto2=round_ == 3))
     messages = {"e%d" % n: random_message(rng, firm[MESSAGE]) for n in range(6000)}
     wanted = {ident: as_json(values(m), m.DESCRIPTOR) for ident, m in messages.items()}
     fields = list(leaves(firm[MESSAGE].DESCRIPTOR))
@@ -236,6 +236,73 @@ def test_nested_fields_agree_with_whole_events() -> None:
         expect_equal([t if t is None else as_json(Time(t), None) for t in arrow["thing.sent"]],
                      [row.get("thing.sent") for row in rows], "times as Arrow")
         check_conditions(node, rng, list(wanted.values()), paths)
+
+
+DECLARED = """syntax = "proto2"; package firm;
+import "google/protobuf/wrappers.proto"; import "google/protobuf/duration.proto";
+enum Side { BUY = 1; SELL = 2; }
+message Fee { optional sint32 cents = 1 [default = -3]; optional int32 tier = 2; }
+message Leg {
+  optional int64 lots = 1 [default = 100]; optional string desk = 2 [default = "main"]; optional Fee fee = 3;
+  optional int32 late = 100 [default = 9];
+}
+message Limit { optional google.protobuf.DoubleValue price = 1; optional google.protobuf.Duration valid = 2; }
+message M0 {
+  optional int64 qty = 1 [default = 5]; optional Side side = 2 [default = SELL]; optional Leg leg = 3;
+  optional google.protobuf.Int64Value cap = 4; optional google.protobuf.StringValue note = 5;
+  optional google.protobuf.Duration took = 6; optional Limit limit = 7; optional uint32 never = 8 [default = 1];
+}
+"""
+
+
+def test_defaults_and_googles_types_agree_with_whole_events() -> None:
+    """in stripes, whose columns have the parts of messages; a default is there only where its message is"""
+    rng, firm = random.Random(SEED), Proto(DECLARED)
+    messages = [firm[MESSAGE]() for _ in range(3 * APART)]
+    for m in messages:
+        for inner, name, choice in (
+                (m, "qty", [0, 5, rng.randrange(9999)]), (m, "side", [1, 2]), (m.leg, "lots", range(300)),
+                (m.leg, "desk", ["", "d"]), (m.leg.fee, "cents", range(300)), (m.leg.fee, "tier", range(300)),
+                (m.cap, "value", [0, rng.randrange(9999)]), (m.note, "value", ["", "n%d" % rng.randrange(999)]),
+                (m.took, "seconds", range(3)), (m.took, "nanos", range(10**9)),
+                (m.limit.price, "value", [0, rng.randrange(999) / 4]), (m.limit.valid, "seconds", range(-300, 300))):
+            if rng.random() < 0.5:
+                setattr(inner, name, rng.choice(choice))
+    wanted = {"e%d" % n: as_json(values(m), m.DESCRIPTOR) for n, m in enumerate(messages)}
+    node = Node("declared")
+    with node:
+        number = firm.register(node, "thing", MESSAGE)
+        store(node, [event(number, m, "e%d" % n) for n, m in enumerate(messages)])
+    node.configure({**node.keys, "log.segment_age_s_max": 1, "audit.sign_interval_s": 1})
+    with node:
+        wait_until(lambda: glob.glob(node.data + "/log/*.idx"), "the segment has its stripes")
+        expect_equal({row["id"]: row["thing"] for row in query(node)}, wanted, "whole events")
+        paths = [path for path, _ in leaves(firm[MESSAGE].DESCRIPTOR)]
+        for path in paths:
+            check_field(node, rng, wanted, path, False)
+        names = {".".join(("thing", *path)): path for path in paths}
+        arrow = arrow_reader.read(node.cli("query", "--format", "arrow", "--type", "thing",
+                                           "--columns", ",".join(names)).stdout)[1]
+        for name, path in names.items():
+            expect_equal(arrow[name], [(found_at(row, path) or [None])[0] for row in wanted.values()], name)
+        check_conditions(node, rng, list(wanted.values()), paths)
+
+
+def test_fields_beside_an_unknown_group_are_read() -> None:
+    """the group has their numbers, and is in the outer message, in an inner one and between a list's entries"""
+    firm = Proto('syntax = "proto3"; message In { int32 a = 1; } message M { int32 a = 1; In in = 2; '
+                 "repeated int32 all = 3; }")
+    group = b"\x4b" + number_field(1, 9) + number_field(3, 9) + b"\x0b\x0c\x4c"
+    bodies = [group + number_field(1, n) + field(2, group + number_field(1, n)) + number_field(3, 1) + group +
+              number_field(3, n) for n in range(2, 20000)]
+    with Node("grouped", log__segment_bytes="1MiB") as node:
+        number = firm.register(node, "m", "M")
+        store(node, [event(number, body, "e%d" % n) for n, body in enumerate(bodies, 2)])
+        wait_until(lambda: glob.glob(node.data + "/log/*.idx"), "a segment has its index")
+        expect_equal(query(node, "--type", "m", "--columns", "m.a,m.in.a"),
+                     [{"m.a": n, "m.in.a": n} for n in range(2, 20000)], "the fields")
+        row, = query(node, "--where", '{"m.all": [9]}')
+        expect_equal((row["m"], body_of(row)), ({"a": 9, "in": {"a": 9}, "all": [1, 9]}, bodies[7]), "a whole event")
 
 
 def check_conditions(node: Node, rng: random.Random, wanted: list[Row], paths: list[tuple[str, ...]]) -> None:

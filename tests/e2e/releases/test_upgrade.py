@@ -17,6 +17,7 @@ import pytest
 from archive_rig import archived, crc32c, pack_versions, send, send_large
 from kept_node import KeptCluster, events_of, take_log
 from releases import earlier, needs_releases
+from schema_rig import Proto
 from sluice_cluster import Cluster
 from sluice_node import BIN, ROOT, WORK, Node, expect, expect_equal, stored, trade, wait_until
 
@@ -87,6 +88,29 @@ def test_the_previous_release_reads_new_packs() -> None:
     with node:
         assert events_of(node) == before and len(before[0]) == 2000
         node.cli("archive", "verify")
+
+
+@needs_releases
+def test_schemas_that_the_previous_release_cannot_read_wait_for_the_finish() -> None:
+    """others do not, and neither does one with the name of the table's partition field, if that release has set it"""
+    head = 'syntax = "proto2"; import "google/protobuf/wrappers.proto"; import "google/protobuf/duration.proto";'
+    plain, *new = (Proto(head + "message M { optional %s; }" % field).descriptors for field in (
+        "int32 a = 1", "int32 a = 1 [default = 5]", "google.protobuf.BoolValue a = 1",
+        "google.protobuf.Duration a = 1"))
+    node = Node("forms")
+    node.binaries = earlier("0.9")
+    with node:
+        node.cli("schema", "set", "time_day", plain, "M")
+        for file in new:
+            node.cli("schema", "set", "other", file, "M", code=4)
+    node.binaries = BIN
+    with node:
+        node.cli("schema", "set", "plain", plain, "M")
+        for file in new:
+            assert b"upgrade" in node.cli("schema", "set", "other", file, "M", code=4).stderr
+        node.cli("cluster", "upgrade", "finish")
+        for name, file in zip(("time_day", "wrapper", "duration"), new):
+            node.cli("schema", "set", name, file, "M")
 
 
 def test_the_log_of_an_older_release_gets_stripes_only_after_the_finish() -> None:

@@ -6,6 +6,7 @@
     message = random_message(rng, firm[MESSAGE])
     expect_equal(comparable(row["thing"]), comparable(in_columns(message, is_arrow=False)), "the row")
 """
+import functools
 import math
 import random
 from collections.abc import Callable
@@ -13,12 +14,20 @@ from decimal import Decimal
 from typing import Any
 
 from google.protobuf.descriptor import FieldDescriptor as Field
+from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
 MESSAGE = "firm.M0"
 TIMESTAMP = "google.protobuf.Timestamp"
 KEYS = ["int32", "int64", "uint32", "uint64", "sint32", "sint64", "fixed32", "fixed64", "sfixed32", "sfixed64", "bool",
         "string"]
+DURATION = "google.protobuf.Duration"
+WRAPPERS = ["google.protobuf.%sValue" % kind
+            for kind in ("Double", "Float", "Int64", "UInt64", "Int32", "UInt32", "Bool", "String", "Bytes")]
 SCALARS = [*KEYS, "double", "float", "bytes", "Color", TIMESTAMP]
+TEXT_DEFAULTS = ['""', '"ACC1"', r'"größe \"a\"\n\\"', '"%s"' % ("long " * 15)]
+REAL_DEFAULTS = ["0.1", "-0.0", "187.25", "-1e-30", "inf", "-inf", "nan"]
+DEFAULTS = {"string": TEXT_DEFAULTS, "bytes": [*TEXT_DEFAULTS, r'"\0001\377\t\'?"'], "double": REAL_DEFAULTS,
+            "float": REAL_DEFAULTS, "bool": ["true", "false"], "Color": ["NONE", "GREEN", "BELOW"]}
 DEPTH_MAX, BODY_BYTES_MAX = 8, 16384
 SECONDS_MIN, SECONDS_MAX = -62135596800, 253402300799
 RANGES = {Field.CPPTYPE_INT32: (-2**31, 2**31 - 1), Field.CPPTYPE_INT64: (-2**63, 2**63 - 1),
@@ -27,7 +36,14 @@ REALS = [0.0, -0.0, 0.1, 187.25, -1e-30, 3e38, 1e-45, math.inf, -math.inf, math.
 TEXTS = ["", "a", "ACC1", "desk.7", 'a "b", c\n\\', "=1+1", "größe €😀", "sixteen bytes ok", "long " * 30]
 
 
-def random_proto(rng: random.Random, fields: int = 40) -> str:
+def random_default(rng: random.Random, kind: str) -> str:
+    if kind in DEFAULTS:
+        return rng.choice(DEFAULTS[kind])
+    bits = int(kind[-2:])
+    return str(rng.choice([0, 7, 2**bits - 1] if kind[0] in "uf" else [0, -7, -2**(bits - 1), 2**(bits - 1) - 1]))
+
+
+def random_proto(rng: random.Random, fields: int = 40, is_proto2: bool = False) -> str:
     """A file whose MESSAGE has about so many fields, counting those within its messages."""
     messages: list[str] = []
 
@@ -41,12 +57,16 @@ def random_proto(rng: random.Random, fields: int = 40) -> str:
             number = numbers.pop()
             label = rng.choice(["", "", "", "optional", "oneof", "repeated", "repeated", "map"])
             label = "" if label == "map" and depth + 1 > DEPTH_MAX else label
+            label = "optional" if label == "" and is_proto2 else label
             inner_depth = depth + 1 + (label == "map")
             inner = rng.randint(1, room) if inner_depth <= DEPTH_MAX and rng.random() < 0.25 else 0
-            kind = add_message(inner_depth, inner) if inner else rng.choice(SCALARS)
+            kind = add_message(inner_depth, inner) if inner else rng.choice(
+                SCALARS if rng.random() < 0.75 else [DURATION, DURATION, *WRAPPERS])
             room -= 1 + inner + 2 * (label == "map")
             kind = "map<%s, %s>" % (rng.choice(KEYS), kind) if label == "map" else kind
             option = " [packed = false]" if label == "repeated" and rng.random() < 0.3 else ""
+            if is_proto2 and label in ("optional", "oneof") and not inner and "." not in kind and rng.random() < 0.7:
+                option = " [default = %s]" % random_default(rng, kind)
             line = "%s %s f%d = %d%s;" % (label * (label in ("optional", "repeated")), kind, number, number, option)
             (members if label == "oneof" else lines).append(line)
         lines += ["oneof choice { %s }" % " ".join(members)] if members else []
@@ -54,12 +74,23 @@ def random_proto(rng: random.Random, fields: int = 40) -> str:
         return "M%d" % place
 
     add_message(1, fields)
-    return ('syntax = "proto3";\npackage firm;\nimport "google/protobuf/timestamp.proto";\n'
+    return ('syntax = "proto%d";\npackage firm;\n' % (3 - is_proto2) +
+            "".join('import "google/protobuf/%s.proto";\n' % name for name in ("timestamp", "duration", "wrappers")) +
             "enum Color { NONE = 0; RED = 1; GREEN = 2; FAR = 1000; BELOW = -1; }\n" + "".join(messages))
 
 
 def is_map(field: Any) -> bool:
     return field.message_type is not None and field.message_type.GetOptions().map_entry
+
+
+@functools.cache
+def is_of_proto2(field: Any) -> bool:
+    return FileDescriptorProto.FromString(field.file.serialized_pb).syntax != "proto3"
+
+
+def is_single(field: Any) -> bool:
+    """Is one value of the field a scalar, or one of Google's messages that Sluice reads as a scalar?"""
+    return field.message_type is None or field.message_type.full_name in (TIMESTAMP, DURATION, *WRAPPERS)
 
 
 def random_scalar(rng: random.Random, field: Any, is_plain: bool) -> Any:
@@ -68,7 +99,8 @@ def random_scalar(rng: random.Random, field: Any, is_plain: bool) -> Any:
         return rng.choice([0, 1, low, high, high // 2 + 1, rng.randint(max(low, -300), 300), rng.randint(low, high)])
     if field.enum_type is not None:
         known = [value.number for value in field.enum_type.values]
-        return rng.choice([7, -5]) if not is_plain and rng.random() < 0.03 else rng.choice(known)
+        is_open = not is_plain and not is_of_proto2(field)
+        return rng.choice([7, -5]) if is_open and rng.random() < 0.03 else rng.choice(known)
     if field.type in (Field.TYPE_DOUBLE, Field.TYPE_FLOAT):
         return rng.choice(REALS) if rng.random() < 0.3 else round(rng.uniform(-1000, 1000), rng.choice([2, 15]))
     if field.type == Field.TYPE_BYTES:
@@ -83,6 +115,10 @@ def fill(rng: random.Random, message: Any, is_plain: bool, entries_max: int) -> 
         far = [SECONDS_MIN, SECONDS_MAX, 2**63 // 10**9, -2**63 // 10**9]
         message.seconds = rng.choice(far if not is_plain and rng.random() < 0.05 else near)
         message.nanos = rng.choice([0, 1000, 999_999_999, rng.randrange(10**9)])
+        return
+    if message.DESCRIPTOR.full_name == DURATION:
+        ns = rng.choice([0, 1, -1, 10**9, 2**63 - 1, -2**63, rng.randint(-10**10, 10**10)])
+        message.seconds, message.nanos = (part if ns >= 0 else -part for part in divmod(abs(ns), 10**9))
         return
     for field in message.DESCRIPTOR.fields:
         if rng.random() < 0.25:
@@ -128,13 +164,17 @@ class Digits(str):
 
 def values(message: Any) -> dict[str, Any]:
     """Each field by its name, in the order of the numbers. One without a value is None, a map is a dict, a Timestamp is
-    a Time, and an enum is its name, or else its digits."""
+    a Time, a Duration its nanoseconds, a wrapper its value, and an enum is its name, or else its digits."""
     def single(field: Any, value: Any) -> Any:
         if field.enum_type is not None:
             known = field.enum_type.values_by_number.get(value)
             return known.name if known else Digits(value)
         if field.message_type is None:
             return value
+        if field.message_type.full_name in WRAPPERS:
+            return value.value
+        if field.message_type.full_name == DURATION:
+            return value.seconds * 10**9 + value.nanos
         return Time(value.seconds * 10**9 + value.nanos) if field.message_type.full_name == TIMESTAMP else values(value)
 
     def whole(field: Any) -> Any:
@@ -143,7 +183,8 @@ def values(message: Any) -> dict[str, Any]:
             return Map((key, single(field.message_type.fields[1], value[key])) for key in value)
         if field.label == Field.LABEL_REPEATED:
             return [single(field, entry) for entry in value]
-        has_presence = field.message_type is not None or field.containing_oneof is not None
+        has_presence = field.message_type is not None or field.containing_oneof is not None or (
+            is_of_proto2(field) and not field.has_default_value)
         return None if has_presence and not message.HasField(field.name) else single(field, value)
 
     return {field.name: whole(field) for field in sorted(message.DESCRIPTOR.fields, key=lambda f: f.number)}
@@ -178,10 +219,10 @@ def in_columns(message: Any, is_arrow: bool) -> Any:
         for field in descriptor.fields:
             inner, kind = value[field.name], field.message_type.fields[1] if is_map(field) else field
             entries = inner.values() if is_map(field) else inner if isinstance(inner, list) else [inner]
-            if kind.message_type is not None and kind.message_type.full_name != TIMESTAMP:
+            if not is_single(kind):
                 for entry in (entry for entry in entries if entry):
                     with_ns(kind.message_type, entry)
-            elif kind.message_type is not None and field.label != Field.LABEL_REPEATED:
+            elif kind.message_type and kind.message_type.full_name == TIMESTAMP and field.label != Field.LABEL_REPEATED:
                 value[field.name + "_ns"] = None if inner is None else in_64_bits(inner)
 
     whole = values(message)

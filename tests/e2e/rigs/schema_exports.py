@@ -22,7 +22,7 @@ class Sent(NamedTuple):
 def store(node: Node, seed: int, schemas: int, events: int) -> list[Sent]:
     """The types are thing0, thing1 and so on. They are mixed with each other and with trades."""
     rng = random.Random(seed)
-    protos = [Proto(random_proto(rng, rng.choice([3, 12, 40, 100]))) for _ in range(schemas)]
+    protos = [Proto(random_proto(rng, rng.choice([3, 12, 40, 100]), n % 3 == 1)) for n in range(schemas)]
     numbers = [proto.register(node, "thing%d" % i, MESSAGE) for i, proto in enumerate(protos)]
     sent, serialized = [], []
     for n in range(events):

@@ -92,9 +92,12 @@ def test_too_long() -> None:
 def test_each_fault() -> None:
     """and the bodies that only look like one, such as those of a newer producer"""
     firm = Proto("""syntax = "proto3"; import "google/protobuf/timestamp.proto";
+        import "google/protobuf/duration.proto"; import "google/protobuf/wrappers.proto";
         message Wide { %s }
         message M { int32 i = 1; oneof o { int64 a = 2; string b = 3; } map<string, int32> m = 4;
-                    google.protobuf.Timestamp t = 5; repeated fixed32 r = 6; repeated Wide w = 7; }"""
+                    google.protobuf.Timestamp t = 5; repeated fixed32 r = 6; repeated Wide w = 7;
+                    google.protobuf.Duration d = 8; google.protobuf.Int32Value v = 9;
+                    repeated google.protobuf.StringValue s = 10; }"""
                  % "".join("int32 f%d = %d;" % (n, n) for n in range(1, 101)))
     key = field(4, field(1, b"k"))
     cases = [(number_field(1, 2**31), "t.i is outside the range of int32"), (number_field(1, 2**64 - 2**31), ""),
@@ -106,7 +109,19 @@ def test_each_fault() -> None:
              (field(6, b"abc"), "t.r is encoded as another type than fixed32"), (field(6, b"abcd") + b"\x35abcd", ""),
              (number_field(6, 1), "t.r is encoded as another type than fixed32"), (number_field(99, 1) * 2, ""),
              (field(7, b"") * 328, "t.w has too many values"), (field(7, b"") * 320, ""),
-             (b"\x08", "t is not valid protobuf"), (field(3, "größe\0".encode()), "")]
+             (b"\x08", "t is not valid protobuf"), (field(3, "größe\0".encode()), ""),
+             (b"\x5b" * 100 + b"\x5c" * 100, ""), (b"\x5b" * 101 + b"\x5c" * 101, "t is not valid protobuf"),
+             (b"\x5b\x64", "t is not valid protobuf"), (b"\x5b", "t is not valid protobuf"),
+             (b"\x5c", "t is not valid protobuf"), (b"\x0b\x0c", "t.i is encoded as another type than int32"),
+             (b"\x33\x34", "t.r is encoded as another type than fixed32"),
+             (field(8, number_field(1, 2**63 // 10**9)), ""), (field(8, b""), ""),
+             *((field(8, value), "t.d is outside the range of Duration") for value in (
+                 number_field(1, 2**63 // 10**9 + 1), number_field(2, 10**9),
+                 number_field(1, 1) + number_field(2, 2**64 - 1))),
+             *((field(9, value), "t.v is outside the range of Int32Value") for value in (
+                 number_field(1, 2**31), field(1, b"a"), number_field(2, 1), number_field(1, 1) * 2, b"\x08")),
+             (number_field(9, 1), "t.v is encoded as another type than Int32Value"), (field(9, b""), ""),
+             (field(10, b"") + field(10, field(1, b"\xff")), "t.s is not UTF-8")]
     with Node("faults") as node:
         number = firm.register(node, "t", "M")
         with node.stream() as s:

@@ -15,6 +15,7 @@ from schema_rig import FIRM, Proto, event, execution
 from sluice_node import BIN, WORK, Node, stored, wait_until
 
 HEAD = 'syntax = "proto3"; package p; import "google/protobuf/timestamp.proto";\n'
+GOOGLE = 'import "google/protobuf/wrappers.proto"; import "google/protobuf/duration.proto"; '
 node = Node("schemas", rules__files_dir=WORK)
 counter = itertools.count()
 
@@ -33,7 +34,7 @@ def file_with(text: str | bytes, name: str = "m.proto") -> str:
 
 
 def message(fields: str) -> str:
-    return file_with(HEAD + "message M { %s }" % fields)
+    return file_with(HEAD + GOOGLE * ("Value" in fields or "Duration" in fields) + "message M { %s }" % fields)
 
 
 def refusal(*args: str, code: int) -> str:
@@ -72,6 +73,21 @@ def test_proto2_has_only_optional_fields() -> None:
         'syntax = "proto2"; message M { required int32 a = 1; optional string b = 2; map<string, int32> c = 3; }'))
     assert [f["type"] for f in fields_of("old").values()] == [
         "optional int32", "optional string", "map<string, int32>", "string", "int32"]
+
+
+def test_declared_defaults_are_shown_and_can_change() -> None:
+    def declare(a: str, b: str) -> list[str]:
+        return node.json("schema", "set", "declared", file_with(
+            'syntax = "proto2"; message M { optional sint32 a = 1 %s; optional string b = 2 %s; '
+            "oneof o { bool c = 3 [default = true]; } }" % (a, b)))["changes"]
+
+    said = "declared.%s declared default, also in stored events that lack the field"
+    declare("[default = -5]", "")
+    assert declare("[default = -5]", "") == []
+    assert declare("[default = 6]", '[default = "x"]') == [said % "a gets another", said % "b gets a"]
+    assert [f.get("default") for f in fields_of("declared").values()] == ["6", '"x"', None]
+    assert b"optional sint32; default 6" in node.cli("schema", "show", "declared").stdout
+    assert declare("", '[default = "x"]') == [said % "a loses its"]
 
 
 def nested(levels: int, uses: int) -> str:
@@ -168,7 +184,7 @@ def test_a_type_gets_a_number_that_was_never_used() -> None:
 
 
 @pytest.mark.parametrize("name", ["price", "bidprice", "ingestion_id", "time_ns", "detail", "account", "rule",
-                                  "schema_error", "extra", "trade", "Upper", "64", "x" * 60])
+                                  "schema_error", "time_day", "extra", "trade", "Upper", "64", "x" * 60])
 def test_a_name_that_means_something_else_is_refused(name: str) -> None:
     assert node.cli("schema", "set", name, message("bool b = 1;"), code=None).returncode in (2, 4)
     assert name not in [s["name"] for s in node.json("schema", "list")["schemas"]]
@@ -186,6 +202,8 @@ ENUM = "enum E { %s } E e = 1;"
     (("bool a = 1; bool b = 2;", "repeated bool a = 1; optional bool b = 2;"),
      ["t.a changes from bool to repeated bool", "t.a" + NO_DEFAULT, "t.b changes from bool to optional bool",
       "t.b" + NO_DEFAULT]),
+    (("google.protobuf.Int32Value a = 1;", "google.protobuf.Int64Value a = 1; google.protobuf.Duration b = 2;"),
+     ["t.a changes from Int32Value to Int64Value", "t.b is added, as Duration"]),
     (("bool a = 1; int32 b = 2;", "bool a = 1;"), ["t.b is removed; stored events keep their values"]),
     (("bool a = 1; int32 b = 2;", "bool a = 1;", "bool a = 1; int64 b = 2;"), ["t.b is back, as int64"]),
     (("bool a = 1;", "bool b = 1;", "bool b = 1; bool a = 2;"),
@@ -214,6 +232,8 @@ def test_a_change_is_made_and_printed(versions: tuple[str, ...], changes: list[s
     (("int32 a = 1;", "string a = 1;"), "t.a cannot change from int32 to string"),
     (("int64 a = 1;", "int32 a = 1;"), "t.a cannot change from int64 to int32"),
     (("int32 a = 1;", "sint64 a = 1;"), "t.a cannot change"),
+    (("int64 a = 1;", "google.protobuf.Int64Value a = 1;"), "t.a cannot change from int64 to Int64Value"),
+    (("google.protobuf.Int64Value a = 1;", "google.protobuf.Duration a = 1;"), "from Int64Value to Duration"),
     (("int32 a = 1;", "uint64 a = 1;"), "t.a cannot change"),
     (("repeated bool a = 1;", "bool a = 1;"), "t.a cannot change from repeated bool to bool"),
     (("map<int32, bool> a = 1;", "map<int64, bool> a = 1;"), "t.a.key cannot change"),

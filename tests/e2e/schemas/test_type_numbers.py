@@ -166,6 +166,7 @@ def variant(fields: str, message: str = "m") -> Proto:
 def test_what_a_schema_would_misread() -> None:
     text = "string a = 1; "
     nested = text + "message L { %s } repeated L legs = 2;"
+    declares = "optional string a = 1; optional int64 lots = 15 [default = %d];"
     sides = text + "enum S { %s } %s S s = 2;"
     cases = [  # the two messages, a body, and the error
         (text + "int64 lots = 15;", text + "sint64 pnl = 15;", BODY, None),
@@ -181,6 +182,9 @@ def test_what_a_schema_would_misread() -> None:
         (sides % ("N = 0; B = 1;", ""), sides % ("N = 0; B = 2;", ""), b"\x10\x01", "would have the number 2, not 1"),
         (sides % ("N = 0; B = 1;", ""), sides % ("N = 0;", ""), b"\x10\x01", None),
         (sides % ("B = 0;", ""), sides % ("C = 0;", ""), BODY, "would be read as C"),
+        (text + "int64 lots = 15;", text + "int64 pnl = 15;", b"\x4b\x4c" + LOTS, "would be read as int64 pnl"),
+        (declares % 1, declares % 2, BODY, "lots would be read with another default"),
+        (declares % 1, declares % 2, LOTS, None),
     ]
     with Node("written") as here, Node("reading") as there:
         replay = "replay", "--target", "tcp://127.0.0.1:%d" % there.port

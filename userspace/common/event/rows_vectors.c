@@ -92,7 +92,7 @@ static size_t room_for(const struct cell *c, uint32_t rows)
     size_t text_bytes = 0;
 
     /* That is also enough for base64. */
-    if (c->value != NULL && c->field->wire == WIRE_LENGTH && c->field->kind != SCHEMA_TIMESTAMP)
+    if (c->value != NULL && schema_is_text(c->field))
         for (uint32_t i = 0; i < rows; i++)
             text_bytes += c->value[i].number;
 

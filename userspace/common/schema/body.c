@@ -12,6 +12,10 @@
 #define SECONDS_MIN INT64_C(-62135596800) /* these two are the limits of a Timestamp */
 #define SECONDS_MAX INT64_C(253402300799)
 
+#define GROUP_DEPTH_MAX 100u
+
+enum { GROUP_BEGIN = 3, GROUP_END }; /* wire types */
+
 #define INLINE __attribute__((always_inline)) static inline
 
 static bool fail(struct body_check *c, enum body_fault fault, const struct schema_field *f)
@@ -40,22 +44,103 @@ INLINE bool take_value(struct wire *w, unsigned type, struct body_cell *ret)
     return true;
 }
 
+static bool skip_group(struct wire *w, uint32_t group, unsigned depth)
+{
+    uint32_t number;
+    unsigned type;
+
+    while (depth < GROUP_DEPTH_MAX && wire_tag(w, &number, &type)) {
+        if (type == GROUP_END)
+            return number == group;
+        if (!(type == GROUP_BEGIN ? skip_group(w, number, depth + 1) : wire_skip(w, type)))
+            break;
+    }
+    return false;
+}
+
+bool body_skip(struct wire *w, uint32_t number, unsigned type)
+{
+    return type == GROUP_BEGIN ? skip_group(w, number, 0) : wire_skip(w, type);
+}
+
+/* Takes a tag and its value. No known field is a group, so the cell of one is never read. */
+INLINE bool take_field(struct wire *w, uint32_t *ret_number, unsigned *ret_type,
+                       struct body_cell *ret)
+{
+    if (!wire_tag(w, ret_number, ret_type))
+        return false;
+    if (__builtin_expect(*ret_type != GROUP_BEGIN, 1))
+        return take_value(w, *ret_type, ret);
+    *ret = (struct body_cell){ 0 };
+    return skip_group(w, *ret_number, 0);
+}
+
+/* --- Google's types --------------------------------------------------------------------------- */
+
+/* Reads the seconds and the nanoseconds of a Timestamp or a Duration into two zeros. */
+INLINE bool read_seconds_and_nanos(struct body_cell cell, uint64_t part[2])
+{
+    uint32_t number, seen = 0;
+    unsigned type;
+
+    for (struct wire w = wire_of(cell); wire_left(&w) > 0; seen |= number)
+        if (!wire_tag(&w, &number, &type) || number > 2 || type != WIRE_VARINT ||
+            (seen & number) != 0 || !wire_varint(&w, &part[number - 1]))
+            return false;
+    return true;
+}
+
+/* With this `data`, a cell is a wrapper or a Duration that does not fit. check_value() says so. */
+static const uint8_t unreadable[1];
+
+static bool read_duration(struct body_cell cell, uint64_t *ret_ns)
+{
+    uint64_t part[2] = { 0, 0 };
+
+    if (!read_seconds_and_nanos(cell, part))
+        return false;
+    const int64_t seconds = (int64_t)part[0], nanos = (int64_t)part[1];
+    const __int128 ns = (__int128)seconds * (int64_t)NS_PER_S + nanos;
+
+    *ret_ns = (uint64_t)ns;
+    return ns == (int64_t)ns && nanos / (int64_t)NS_PER_S == 0 && (__int128)seconds * nanos >= 0;
+}
+
+/* An empty wrapper has the value 0, or the empty text. */
+static bool read_wrapper(const struct schema_field *f, struct body_cell cell, struct body_cell *ret)
+{
+    struct wire w = wire_of(cell);
+    uint32_t number;
+    unsigned type;
+
+    return wire_left(&w) == 0 || (take_field(&w, &number, &type, ret) && number == 1 &&
+                                  type == schema_kind_wire(f->kind) && wire_left(&w) == 0);
+}
+
+struct body_cell body_unwrap(const struct schema_field *f, struct body_cell on_wire)
+{
+    struct body_cell value = { 0, on_wire.data };
+
+    if (f->form == SCHEMA_BARE)
+        return on_wire;
+    return (f->form == SCHEMA_DURATION ? read_duration(on_wire, &value.number)
+                                       : read_wrapper(f, on_wire, &value))
+               ? value
+               : (struct body_cell){ 0, unreadable };
+}
+
 const uint8_t body_in_ns[1];
 
 bool body_time(struct body_cell cell, struct body_time *ret)
 {
     uint64_t part[2] = { 0, 0 };
-    uint32_t number, seen = 0;
-    unsigned type;
 
     if (cell.data == body_in_ns) {
         *ret = (struct body_time){ (int64_t)(cell.number / NS_PER_S), cell.number % NS_PER_S };
         return true;
     }
-    for (struct wire w = wire_of(cell); wire_left(&w) > 0; seen |= number)
-        if (!wire_tag(&w, &number, &type) || number > 2 || type != WIRE_VARINT ||
-            (seen & number) != 0 || !wire_varint(&w, &part[number - 1]))
-            return false;
+    if (!read_seconds_and_nanos(cell, part))
+        return false;
     *ret = (struct body_time){ (int64_t)part[0], (uint32_t)part[1] };
     return ret->seconds >= SECONDS_MIN && ret->seconds <= SECONDS_MAX && part[1] < 1000000000;
 }
@@ -77,7 +162,7 @@ bool body_split(struct body_check *c, const struct schema_field *message, struct
 
     for (unsigned i = 0; i < message->children; i++)
         ret[i] = (struct body_cell){ 0 };
-    if ((c->values += message->children) > BODY_VALUES_MAX || of.number > BODY_BYTES_LIMIT)
+    if ((c->values += message->own_values) > BODY_VALUES_MAX || of.number > BODY_BYTES_LIMIT)
         return fail(c, BODY_TOO_LARGE, message);
     while (wire_left(&w) > 0) {
         const uint8_t *const from = w.at;
@@ -85,7 +170,7 @@ bool body_split(struct body_check *c, const struct schema_field *message, struct
         uint32_t number;
         unsigned type;
 
-        if (!wire_tag(&w, &number, &type) || !take_value(&w, type, &cell))
+        if (!take_field(&w, &number, &type, &cell))
             return fail(c, BODY_MALFORMED, message);
         const struct schema_field *f = schema_numbered(message, number);
 
@@ -104,14 +189,21 @@ bool body_split(struct body_check *c, const struct schema_field *message, struct
             return fail(c, BODY_TWICE, f);
         } else if (f->oneof != 0 && has_other_member(f, ret)) {
             return fail(c, BODY_ONEOF, f);
+        } else if (__builtin_expect(f->form != SCHEMA_BARE, 0)) {
+            cell = body_unwrap(f, cell);
         }
         *to = cell;
     }
+    for (unsigned i = 0; message->has_declared && i < message->children; i++)
+        if (ret[i].data == NULL)
+            ret[i] = message->child[i]->declared;
     return true;
 }
 
 INLINE bool check_value(struct body_check *c, const struct schema_field *f, struct body_cell cell)
 {
+    if (cell.data == unreadable)
+        return fail(c, BODY_RANGE, f);
     switch (f->kind) {
     case SCHEMA_STRING:
         return short_text_valid(cell.data, cell.number) || utf8_valid(cell.data, cell.number) ||
@@ -205,7 +297,7 @@ check_any(struct body_check *c, const struct schema_field *message, struct body_
 
 /* Serializers write fields by their numbers, so one pass beside the schema can accept nearly all
  * bodies, at about half the cost. These functions return false for whatever else they meet, such as
- * an unknown field, and check_any() then decides. They count values as that does. */
+ * an unknown field or a wrapper, and check_any() then decides. They count values as that does. */
 
 static bool is_usual(uint32_t *values, const struct schema_field *message, const uint8_t *at,
                      const uint8_t *end);
@@ -258,7 +350,7 @@ INLINE const uint8_t *take_usual(uint32_t *values, const struct schema_field *f,
                    : NULL;
     if (f->wire == WIRE_VARINT)
         return n <= 1 || body_number_fits(f, n) ? at : NULL;
-    if (n > (size_t)(end - at))
+    if (n > (size_t)(end - at) || f->form != SCHEMA_BARE)
         return NULL;
     const bool fits = f->kind == SCHEMA_STRING    ? short_text_valid(at, n)
                       : f->kind == SCHEMA_MESSAGE ? is_usual(values, f, at, at + n)
@@ -306,7 +398,7 @@ static bool is_usual(uint32_t *values, const struct schema_field *message, const
                                                                   child + message->children;
     uint64_t oneofs = 0, tag;
 
-    *values += message->children;
+    *values += message->own_values;
     while (at < end) {
         const struct schema_field *f;
 
@@ -363,7 +455,7 @@ const char *body_sentence(char ret[BODY_SENTENCE_BYTES], enum body_fault fault,
 
     assert(fault > BODY_FITS && fault <= BODY_TOO_LARGE);
     snprintf(ret, BODY_SENTENCE_BYTES, "%.110s %s%s", schema_path(path, f), said[fault],
-             names_kind ? schema_kind_name(f->kind) : "");
+             names_kind ? schema_kind_name(f) : "");
     return ret;
 }
 
@@ -379,7 +471,7 @@ static bool find_field(struct wire *w, uint32_t wanted, unsigned *ret_type, stru
 {
     uint32_t number;
 
-    while (wire_left(w) > 0 && wire_tag(w, &number, ret_type) && take_value(w, *ret_type, ret))
+    while (wire_left(w) > 0 && take_field(w, &number, ret_type, ret))
         if (number == wanted)
             return true;
     return false;
@@ -393,8 +485,10 @@ bool body_walk_next(struct body_walk *w, struct body_cell *ret)
     while (type == WIRE_LENGTH && wire_left(&w->packed) == 0) {
         if (!find_field(&w->left, w->field->number, &type, ret))
             return false;
-        if (type == w->field->wire)
+        if (type == w->field->wire) {
+            *ret = body_unwrap(w->field, *ret);
             return true;
+        }
         if (type == WIRE_LENGTH)
             w->packed = wire_of(*ret);
     }
@@ -412,7 +506,7 @@ struct body_cell body_child(const struct schema_field *child, struct body_cell m
 
     if (schema_is_list(child)) /* a walk passes over the other fields */
         return message;
-    return find_field(&w, child->number, &type, &cell) ? cell : (struct body_cell){ 0 };
+    return find_field(&w, child->number, &type, &cell) ? body_unwrap(child, cell) : child->declared;
 }
 
 struct body_node body_field(struct body_check *c, const struct schema_field *f,

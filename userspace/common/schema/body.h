@@ -3,7 +3,10 @@
  *
  * A body fits if it is protobuf, each known field has its wire type and a value of its range,
  * strings are UTF-8, and nothing is there twice that protobuf would merge or overwrite: a singular
- * field, members of one oneof, or a key of a map. Unknown fields and enum values fit.
+ * field, members of one oneof, or a key of a map. Unknown fields, groups and enum values fit.
+ *
+ * Functions that give a cell have already taken the value out of a wrapper or a Duration, and have
+ * put a declared default in the place of an absent field.
  *
  * body_check() checks a whole body. A reader of single fields checks less: body_split() the outer
  * message, and body_check_field() each field that it wants. The other functions take only what has
@@ -12,7 +15,8 @@
  * Thread:  any; no state.
  * Memory:  borrows the body. Nothing is allocated; the stack gets 4 KiB for each level, and 64 KiB
  *          for the keys of a map.
- * Limits:  BODY_VALUES_MAX in one check, with the defaults that the body leaves out.
+ * Limits:  BODY_VALUES_MAX in one check, with the defaults that the body leaves out. Unknown groups
+ *          are nested at most 100 deep, as for protobuf's own parsers.
  */
 #ifndef SLUICE_SCHEMA_BODY_H
 #define SLUICE_SCHEMA_BODY_H
@@ -27,13 +31,6 @@
 #define BODY_NUMBER_BYTES   48u /* room for the text of a number or a time */
 #define BODY_MADE_BYTES     (BODY_BYTES_LIMIT / 3 * 4 + 8)
 #define BODY_SENTENCE_BYTES 200u
-
-/* The value of one field of a message. A number is as on the wire. A text or a message is `number`
- * bytes at `data`. So is a list or a map, from its first tag to the end of its last value. */
-struct body_cell {
-    uint64_t number;
-    const uint8_t *data; /* NULL: the message lacks the field */
-};
 
 enum body_fault {
     BODY_FITS,
@@ -108,6 +105,12 @@ static inline double body_real(const struct schema_field *f, uint64_t wire)
     memcpy(&single, &wire, sizeof single);
     return f->kind == SCHEMA_FLOAT ? single : d;
 }
+
+/* Turns a field's value on the wire into its cell, by the field's form. */
+struct body_cell body_unwrap(const struct schema_field *f, struct body_cell on_wire);
+
+/* Passes over the value after this tag, which may begin a group. False: it is malformed. */
+bool body_skip(struct wire *w, uint32_t number, unsigned type);
 
 /* From the year 1 to 9999. */
 struct body_time {

@@ -4,6 +4,7 @@
  */
 #include "schema/descriptor.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,7 +22,7 @@
 enum { SET_FILE = 1, ANY_NAME = 1 };
 enum { FILE_PACKAGE = 2, FILE_MESSAGE = 4, FILE_ENUM = 5, FILE_SYNTAX = 12 };
 enum { MESSAGE_FIELD = 2, MESSAGE_MESSAGE, MESSAGE_ENUM, MESSAGE_OPTIONS = 7, IS_MAP_ENTRY = 7 };
-enum { FIELD_NUMBER = 3, FIELD_LABEL, FIELD_TYPE, FIELD_TYPE_NAME, FIELD_ONEOF = 9 };
+enum { FIELD_NUMBER = 3, FIELD_LABEL, FIELD_TYPE, FIELD_TYPE_NAME, FIELD_DEFAULT, FIELD_ONEOF = 9 };
 enum { FIELD_IS_OPTIONAL = 17, LABEL_REPEATED = 3, TYPE_GROUP = 10 };
 enum { ENUM_VALUE = 2, VALUE_NUMBER = 2 };
 
@@ -265,13 +266,13 @@ static int add_type(struct reading *r, struct schema_field *f, struct field type
 
     if (type_name.bytes > 0)
         snprintf(name, sizeof name, "%.*s", (int)type_name.bytes, type_name.data);
-    if (f->kind == SCHEMA_MESSAGE && strcmp(name, WELL_KNOWN "Timestamp") == 0) {
-        f->kind = SCHEMA_TIMESTAMP;
+    if (f->kind == SCHEMA_MESSAGE && is_well_known(name) &&
+        schema_take_well_known(f, name + strlen(WELL_KNOWN)))
         return 0;
-    }
     if (is_well_known(name))
-        return refuse_field(r, f, "is a ", name + 1,
-                            "; of Google's types, only Timestamp is supported");
+        return refuse_field(
+            r, f, "is a ", name + 1,
+            "; of Google's types, only Timestamp, Duration and the wrappers are supported");
     while (t < r->type + r->types && strcmp(t->name, name) != 0)
         t++;
     if (t == r->type + r->types || t->is_enum != (f->kind == SCHEMA_ENUM))
@@ -281,6 +282,83 @@ static int add_type(struct reading *r, struct schema_field *f, struct field type
         f->label = SCHEMA_MAP;
     return t->is_enum ? add_words(r, f, t) : add_fields(r, f, t);
 }
+
+/* --- declared defaults ------------------------------------------------------------------------ */
+
+/* protoc writes a default of bytes with C's escapes: in octal, or a letter for a control character.
+ * Replaces them in a terminated text, and returns its new length. */
+static size_t unescape(char *text)
+{
+    static const char letters[] = "abfnrtv", controls[] = "\a\b\f\n\r\t\v";
+    char *to = text;
+
+    for (const char *at = text; *at != '\0'; to++) {
+        unsigned number;
+        int n = 1;
+
+        if (*at != '\\' || *++at == '\0') {
+            *to = *at;
+            n = *at != '\0';
+        } else if (isdigit((unsigned char)*at) ? sscanf(at, "%3o%n", &number, &n) == 1
+                                               : sscanf(at, "x%2x%n", &number, &n) == 1) {
+            *to = (char)number;
+        } else {
+            *to = strchr(letters, *at) != NULL ? controls[strchr(letters, *at) - letters] : *at;
+        }
+        at += n;
+    }
+    return (size_t)(to - text);
+}
+
+/* Reads the text of a number, a bool or an enum's value into the number on the wire. */
+static bool read_default(const struct schema_field *f, const char *text, uint64_t *ret)
+{
+    const bool is_signed = f->kind != SCHEMA_UINT64 && f->kind != SCHEMA_FIXED64;
+    char *end = NULL;
+
+    for (uint32_t i = 0; i < f->words; i++) {
+        *ret = (uint64_t)f->word[i].number;
+        if (strcmp(f->word[i].name, text) == 0)
+            return true;
+    }
+    *ret = f->kind == SCHEMA_BOOL && strcmp(text, "true") == 0;
+    if (f->kind == SCHEMA_ENUM || f->kind == SCHEMA_BOOL)
+        return f->kind == SCHEMA_BOOL && (*ret == 1 || strcmp(text, "false") == 0);
+    errno = 0;
+    if (f->kind == SCHEMA_FLOAT)
+        memcpy(ret, &(float){ strtof(text, &end) }, sizeof(float));
+    else if (f->kind == SCHEMA_DOUBLE)
+        memcpy(ret, &(double){ strtod(text, &end) }, sizeof(double));
+    else
+        *ret = is_signed ? (uint64_t)strtoll(text, &end, 0) : strtoull(text, &end, 0);
+    if (f->kind == SCHEMA_SINT32 || f->kind == SCHEMA_SINT64)
+        *ret = *ret << 1 ^ -(*ret >> 63);
+    if (f->kind == SCHEMA_SFIXED32)
+        *ret = (uint32_t)*ret;
+    return end > text && *end == '\0' && (errno == 0 || schema_is_real(f));
+}
+
+/* A member of a oneof gets none, because its value also tells which member the message has. */
+static int add_default(struct reading *r, struct schema_field *f, struct field declared)
+{
+    char text[SCHEMA_BYTES_MAX / 2];
+    struct body_cell value = { declared.bytes, (const uint8_t *)text };
+
+    if (declared.tag == 0 || f->oneof != 0)
+        return 0;
+    if (declared.bytes >= sizeof text)
+        return refuse_field(r, f, "has a default that is too long", "", "");
+    *(char *)mempcpy(text, declared.data, declared.bytes) = '\0';
+    if (f->kind == SCHEMA_BYTES)
+        value.number = unescape(text);
+    else if (f->kind != SCHEMA_STRING && !read_default(f, text, &value.number))
+        return refuse_field(r, f, "has a default that is no value of its type", "", "");
+    return schema_declare(r->s, f, value)
+               ? 0
+               : refuse_field(r, f, "has a default that is too long", "", "");
+}
+
+/* --- fields ----------------------------------------------------------------------------------- */
 
 static int add_field(struct reading *r, struct schema_field *f, const struct type *in,
                      struct field is)
@@ -303,9 +381,11 @@ static int add_field(struct reading *r, struct schema_field *f, const struct typ
     /* protoc puts each `optional` of proto3 into a oneof of its own. */
     if (oneof.tag != 0 && member(r, is, FIELD_IS_OPTIONAL).value == 0)
         f->oneof = (uint8_t)(oneof.value + 1);
-    return kind == SCHEMA_MESSAGE || kind == SCHEMA_ENUM
-               ? add_type(r, f, name_of(r, is, FIELD_TYPE_NAME))
-               : 0;
+    const int e = kind == SCHEMA_MESSAGE || kind == SCHEMA_ENUM
+                      ? add_type(r, f, name_of(r, is, FIELD_TYPE_NAME))
+                      : 0;
+
+    return e ?: add_default(r, f, member(r, is, FIELD_DEFAULT));
 }
 
 static int add_fields(struct reading *r, struct schema_field *message, struct type *t)

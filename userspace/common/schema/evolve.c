@@ -27,17 +27,18 @@ struct merge {
 
 const char *schema_type_text(char ret[SCHEMA_TYPE_BYTES], const struct schema_field *f)
 {
-    const bool has_word = f->oneof == 0 && f->kind != SCHEMA_MESSAGE && f->kind != SCHEMA_TIMESTAMP;
+    const bool has_word = f->oneof == 0 && f->kind != SCHEMA_MESSAGE &&
+                          f->kind != SCHEMA_TIMESTAMP && f->form == SCHEMA_BARE;
 
     if (f->label == SCHEMA_MAP)
-        snprintf(ret, SCHEMA_TYPE_BYTES, "map<%s, %s>", schema_kind_name(f->child[0]->kind),
-                 schema_kind_name(f->child[1]->kind));
+        snprintf(ret, SCHEMA_TYPE_BYTES, "map<%s, %s>", schema_kind_name(f->child[0]),
+                 schema_kind_name(f->child[1]));
     else
         snprintf(ret, SCHEMA_TYPE_BYTES, "%s%s",
                  f->label == SCHEMA_REPEATED               ? "repeated "
                  : f->label == SCHEMA_OPTIONAL && has_word ? "optional "
                                                            : "",
-                 schema_kind_name(f->kind));
+                 schema_kind_name(f));
     return ret;
 }
 
@@ -211,7 +212,7 @@ bool schema_may_become(const struct schema_field *was, const struct schema_field
         (was->kind == SCHEMA_SINT32 && now->kind == SCHEMA_SINT64) ||
         (was->kind == SCHEMA_UINT32 && (now->kind == SCHEMA_INT64 || now->kind == SCHEMA_UINT64));
 
-    return (was->kind == now->kind || (is_wider && !is_key)) &&
+    return (was->kind == now->kind || (is_wider && !is_key)) && was->form == now->form &&
            (was->label == now->label || (!schema_is_list(was) && now->label != SCHEMA_MAP));
 }
 
@@ -240,6 +241,11 @@ static int merge_type(struct merge *m, const struct schema_field *f, struct pair
         tell(m, 0, f, "changes from %s to %s", was, now);
     if (p.was->label == SCHEMA_PLAIN && p.now->label != SCHEMA_PLAIN)
         tell(m, 0, f, "loses its value in stored events that had the default, such as 0");
+    if (!schema_declare_alike(p.was, p.now))
+        tell(m, 0, f, "%s declared default, also in stored events that lack the field",
+             p.was->declared.data == NULL   ? "gets a"
+             : p.now->declared.data == NULL ? "loses its"
+                                            : "gets another");
     return 0;
 }
 
@@ -317,6 +323,9 @@ static int merge_field(struct merge *m, const struct schema_field *to, struct pa
     f->kind = from->kind;
     f->is_removed = p.now == NULL && (in.now != NULL || p.was->is_removed);
     f->label = from->label;
+    f->form = from->form;
+    if (from->declared.data != NULL && !schema_declare(m->s, f, from->declared))
+        return refuse_size(m);
     if (p.was == NULL && in.was != NULL)
         tell(m, 0, f, "is added, as %s", schema_type_text(type, p.now));
     else if (f->is_removed && !p.was->is_removed)
@@ -325,7 +334,8 @@ static int merge_field(struct merge *m, const struct schema_field *to, struct pa
         e = merge_type(m, f, p);
     renews = renews || p.was == NULL || (p.now != NULL && needs_new_column(p));
     f->id = renews ? new_id(m) : p.was->id;
-    m->reads_otherwise |= p.was != NULL && (renews || f->label != p.was->label);
+    m->reads_otherwise |=
+        p.was != NULL && (renews || f->label != p.was->label || !schema_declare_alike(p.was, from));
     e = e ?: merge_names(m, f, p, in) ?: merge_oneof(m, f, p, in);
     if (e == 0 && f->kind == SCHEMA_ENUM)
         e = merge_words(m, f, p);

@@ -10,6 +10,7 @@
 
 #include "base/text_fault.h"
 #include "proto/event.pb.h"
+#include "schema/body.h"
 #include "schema/evolve.h"
 
 #define TELL(ret, ...) (text_refuse(ret, MISREAD_BYTES, __VA_ARGS__) < 0)
@@ -83,6 +84,8 @@ static bool misreads_field(const struct schema_field *own, const struct schema_f
 static bool misreads_message(const struct schema_field *own, const struct schema_field *other,
                              struct wire w, char ret[MISREAD_BYTES])
 {
+    const struct body_cell message = { wire_left(&w), w.at };
+    char path[SCHEMA_PATH_BYTES];
     uint32_t number;
     unsigned type;
 
@@ -92,12 +95,12 @@ static bool misreads_message(const struct schema_field *own, const struct schema
         const uint8_t *data = w.at;
         uint32_t bytes;
 
-        if (type == WIRE_LENGTH ? !wire_bytes(&w, &data, &bytes) : !wire_skip(&w, type))
+        if (type == WIRE_LENGTH ? !wire_bytes(&w, &data, &bytes) : !body_skip(&w, number, type))
             break;
         if (f != NULL && misreads_field(f, other, wire_init(data, (size_t)(w.at - data)), ret))
             return true;
     }
-    /* A body leaves out the value 0 of a plain enum. */
+    /* A body leaves out the value 0 of a plain enum, and may leave out a declared default. */
     for (unsigned i = 0; i < own->children; i++) {
         const struct schema_field *const f = own->child[i];
         const struct schema_field *const there = schema_numbered(other, f->number);
@@ -105,6 +108,9 @@ static bool misreads_message(const struct schema_field *own, const struct schema
         if (f->kind == SCHEMA_ENUM && f->label == SCHEMA_PLAIN && is_same_field(f, there) &&
             misreads_word(f, there, 0, ret))
             return true;
+        if (f->declared.data != NULL && is_same_field(f, there) && there->declared.data != NULL &&
+            !schema_declare_alike(f, there) && body_child(f, message).data == f->declared.data)
+            return TELL(ret, "%.150s would be read with another default", schema_path(path, f));
     }
     return false;
 }

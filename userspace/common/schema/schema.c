@@ -12,26 +12,29 @@
 #include "base/distance.h"
 #include "base/protobuf/wire.h"
 #include "base/text_fault.h"
+#include "schema/body.h"
 
-#define NUMBER_MAX ((1u << 29) - 1)
+#define NUMBER_MAX  ((1u << 29) - 1)
+#define VALUE_BYTES 64u /* of a declared default count as one value */
 
 static const struct {
     const char *name;
     uint8_t wire;
+    const char *wrapper; /* Google's message for such a value, if there is one */
 } kinds[SCHEMA_KINDS] = {
-    [SCHEMA_DOUBLE] = { "double", WIRE_FIXED64 },
-    [SCHEMA_FLOAT] = { "float", WIRE_FIXED32 },
-    [SCHEMA_INT64] = { "int64", WIRE_VARINT },
-    [SCHEMA_UINT64] = { "uint64", WIRE_VARINT },
-    [SCHEMA_INT32] = { "int32", WIRE_VARINT },
+    [SCHEMA_DOUBLE] = { "double", WIRE_FIXED64, "DoubleValue" },
+    [SCHEMA_FLOAT] = { "float", WIRE_FIXED32, "FloatValue" },
+    [SCHEMA_INT64] = { "int64", WIRE_VARINT, "Int64Value" },
+    [SCHEMA_UINT64] = { "uint64", WIRE_VARINT, "UInt64Value" },
+    [SCHEMA_INT32] = { "int32", WIRE_VARINT, "Int32Value" },
     [SCHEMA_FIXED64] = { "fixed64", WIRE_FIXED64 },
     [SCHEMA_FIXED32] = { "fixed32", WIRE_FIXED32 },
-    [SCHEMA_BOOL] = { "bool", WIRE_VARINT },
-    [SCHEMA_STRING] = { "string", WIRE_LENGTH },
+    [SCHEMA_BOOL] = { "bool", WIRE_VARINT, "BoolValue" },
+    [SCHEMA_STRING] = { "string", WIRE_LENGTH, "StringValue" },
     [SCHEMA_TIMESTAMP] = { "Timestamp", WIRE_LENGTH },
     [SCHEMA_MESSAGE] = { "message", WIRE_LENGTH },
-    [SCHEMA_BYTES] = { "bytes", WIRE_LENGTH },
-    [SCHEMA_UINT32] = { "uint32", WIRE_VARINT },
+    [SCHEMA_BYTES] = { "bytes", WIRE_LENGTH, "BytesValue" },
+    [SCHEMA_UINT32] = { "uint32", WIRE_VARINT, "UInt32Value" },
     [SCHEMA_ENUM] = { "enum", WIRE_VARINT },
     [SCHEMA_SFIXED32] = { "sfixed32", WIRE_FIXED32 },
     [SCHEMA_SFIXED64] = { "sfixed64", WIRE_FIXED64 },
@@ -39,10 +42,39 @@ static const struct {
     [SCHEMA_SINT64] = { "sint64", WIRE_VARINT },
 };
 
-const char *schema_kind_name(enum schema_kind kind)
+const char *schema_kind_name(const struct schema_field *f)
 {
-    assert(kind >= SCHEMA_DOUBLE && kind < SCHEMA_KINDS);
-    return kinds[kind].name;
+    assert(f->kind >= SCHEMA_DOUBLE && f->kind < SCHEMA_KINDS);
+    return f->form == SCHEMA_DURATION  ? "Duration"
+           : f->form == SCHEMA_WRAPPER ? kinds[f->kind].wrapper
+                                       : kinds[f->kind].name;
+}
+
+unsigned schema_kind_wire(enum schema_kind kind) { return kinds[kind].wire; }
+
+bool schema_take_well_known(struct schema_field *f, const char *name)
+{
+    if (strcmp(name, "Timestamp") == 0) {
+        f->kind = SCHEMA_TIMESTAMP;
+    } else if (strcmp(name, "Duration") == 0) {
+        f->kind = SCHEMA_INT64;
+        f->form = SCHEMA_DURATION;
+    }
+    for (uint8_t kind = SCHEMA_DOUBLE; kind < SCHEMA_KINDS; kind++) {
+        if (kinds[kind].wrapper != NULL && strcmp(name, kinds[kind].wrapper) == 0) {
+            f->kind = kind;
+            f->form = SCHEMA_WRAPPER;
+        }
+    }
+    return f->kind != SCHEMA_MESSAGE;
+}
+
+bool schema_has_forms_or_defaults(const struct schema *s)
+{
+    for (const struct schema_field *f = s->field; f < s->field + s->fields; f++)
+        if (f->form != SCHEMA_BARE || f->declared.data != NULL)
+            return true;
+    return false;
 }
 
 /* --- finding fields --------------------------------------------------------------------------- */
@@ -210,6 +242,26 @@ bool schema_add_word(struct schema *s, struct schema_field *f, const char *name,
     return true;
 }
 
+/* A reader may load 16 bytes beyond a text (base/protobuf/event_vectors.h). */
+bool schema_declare(struct schema *s, struct schema_field *f, struct body_cell value)
+{
+    const char *kept =
+        schema_keep(s, (const char *)value.data, schema_is_text(f) ? value.number : 0);
+
+    f->declared = (struct body_cell){ value.number, (const uint8_t *)kept };
+    return kept != NULL && sizeof s->text - s->text_bytes >= 16;
+}
+
+bool schema_declare_alike(const struct schema_field *a, const struct schema_field *b)
+{
+    const struct body_cell x = a->declared, y = b->declared;
+
+    if (x.data == NULL || y.data == NULL)
+        return x.data == y.data;
+    return a->wire == b->wire && x.number == y.number &&
+           (!schema_is_text(a) || memcmp(x.data, y.data, x.number) == 0);
+}
+
 struct schema *schema_make(uint32_t type, const char *name, const char *message)
 {
     struct schema *s = malloc(sizeof *s);
@@ -240,14 +292,23 @@ static bool is_map_entry(const struct schema_field *f)
                              1u << SCHEMA_MESSAGE | 1u << SCHEMA_BYTES | 1u << SCHEMA_ENUM;
 
     return f->children == 2 && f->child[1]->number == 2 && f->child[0]->label == SCHEMA_PLAIN &&
-           f->child[1]->label == SCHEMA_PLAIN && (no_keys >> f->child[0]->kind & 1) == 0;
+           f->child[1]->label == SCHEMA_PLAIN && (no_keys >> f->child[0]->kind & 1) == 0 &&
+           f->child[0]->form == SCHEMA_BARE;
+}
+
+static bool has_valid_form(const struct schema_field *f)
+{
+    return f->form == SCHEMA_BARE ||
+           (f->form == SCHEMA_WRAPPER && kinds[f->kind].wrapper != NULL) ||
+           (f->form == SCHEMA_DURATION && f->kind == SCHEMA_INT64);
 }
 
 /* Returns what is wrong with a linked field, or NULL. */
 static const char *fault_of(const struct schema_field *f)
 {
     const struct schema_field *parent = f->parent;
-    const bool is_message = f->kind == SCHEMA_MESSAGE || f->kind == SCHEMA_TIMESTAMP;
+    const bool is_message =
+        f->kind == SCHEMA_MESSAGE || f->kind == SCHEMA_TIMESTAMP || f->form != SCHEMA_BARE;
 
     if (f->depth > SCHEMA_DEPTH_MAX)
         return "is nested more than 8 deep";
@@ -265,8 +326,12 @@ static const char *fault_of(const struct schema_field *f)
     if (f->label > SCHEMA_MAP || (f->label == SCHEMA_MAP && !is_map_entry(f)) ||
         (is_message && f->label == SCHEMA_PLAIN && parent->label != SCHEMA_MAP) ||
         (f->oneof != 0 && f->label != SCHEMA_OPTIONAL) || parent->kind != SCHEMA_MESSAGE ||
-        (f->kind == SCHEMA_ENUM) != (f->words > 0) || f->id >> SCHEMA_ID_BITS != 0)
+        (f->kind == SCHEMA_ENUM) != (f->words > 0) || f->id >> SCHEMA_ID_BITS != 0 ||
+        !has_valid_form(f))
         return "is no valid field";
+    if (f->declared.data != NULL && (is_message || f->label != SCHEMA_OPTIONAL || f->oneof != 0 ||
+                                     !body_check_field(&(struct body_check){ 0 }, f, f->declared)))
+        return "has a default that is no value of its type";
     return NULL;
 }
 
@@ -292,6 +357,8 @@ static void link_children(struct schema *s)
         if (parent->children == 0)
             parent->child = &s->children[i];
         f->place = parent->children++;
+        parent->own_values += 1 + (schema_is_text(f) ? f->declared.number / VALUE_BYTES : 0);
+        parent->has_declared |= f->declared.data != NULL;
     }
 }
 
@@ -307,10 +374,11 @@ int schema_finish(struct schema *s, char error[SCHEMA_ERROR_BYTES])
                                "underscores",
                                f->name, SCHEMA_NAME_MAX);
         f->schema = s;
-        f->children = 0;
+        f->children = f->own_values = 0;
+        f->has_declared = false;
         f->name_bytes = (uint8_t)strlen(f->name);
         f->depth = f->parent != NULL ? f->parent->depth + (f->parent->depth < UINT8_MAX) : 0;
-        f->wire = kinds[f->kind].wire;
+        f->wire = f->form == SCHEMA_BARE ? kinds[f->kind].wire : WIRE_LENGTH;
         if (f->words > 0)
             qsort(&s->word[f->word - s->word], f->words, sizeof *f->word, by_word_number_and_age);
     }

@@ -5,11 +5,16 @@
  *   {"revision": 2, "type": 64, "name": "execution", "message": "firm.Execution", "reading": 1,
  *    "ids": 26, "id": 0, "fields": [FIELD, ...], "enums": [{"SIDE_UNKNOWN": 0, "BUY": 1}, ...]}
  *
- *   FIELD   [parent, number, "name", kind, label, id, oneof, is_removed, enum, "former names"]
+ *   FIELD   [parent, number, "name", kind, label, id, oneof, is_removed, enum, "former names",
+ *            default]
  *
  * A parent is the place of an earlier field, from 1, or 0 for the message itself. An enum is a
  * place in "enums", from 1. Zeros and "" at the end of a field are left out. A schema without
  * fields is one that was deleted.
+ *
+ * The kind is an enum schema_kind, plus 32 times an enum schema_form. A field with a declared
+ * default has the label 4 in place of SCHEMA_OPTIONAL. The default is the number on the wire, or
+ * the bytes of a text in hex. So release 0.9, which knows neither, refuses both.
  *
  * Thread:  a finished schema never changes, so threads may share it.
  * Memory:  one allocation, which free() takes. Only its used parts are touched.
@@ -59,6 +64,21 @@ enum schema_label {
     SCHEMA_MAP, /* a repeated message, whose plain children are the key and the value */
 };
 
+/* Some of Google's messages are read as one value, which has the field's kind. */
+enum schema_form {
+    SCHEMA_BARE,     /* any other field */
+    SCHEMA_WRAPPER,  /* a message like Int64Value, whose field 1 is the value */
+    SCHEMA_DURATION, /* its nanoseconds are the value, an int64 */
+    SCHEMA_FORMS
+};
+
+/* The value of one field of a message. A number is as on the wire. A text or a message is `number`
+ * bytes at `data`. So is a list or a map, from its first tag to the end of its last value. */
+struct body_cell {
+    uint64_t number;
+    const uint8_t *data; /* NULL: the message lacks the field */
+};
+
 /* A value of an enum. */
 struct schema_word {
     const char *name;
@@ -74,16 +94,20 @@ struct schema_field {
     /* Of its column, within the type. The next number is for a list's element, or for the
      * nanoseconds of a time. A column whose type changes gets a new id, unless int becomes long. */
     uint32_t id;
-    uint8_t kind, label;
+    uint8_t kind, label, form;
     uint8_t oneof;   /* from 1, within its message; 0: it is in none */
     bool is_removed; /* from the .proto file. Stored events may still have it */
+    /* proto2's `[default = 5]`: the value if the message lacks the field. Without data: none. */
+    struct body_cell declared;
 
     /* schema_finish() sets the rest. */
     const struct schema *schema;
     const struct schema_field *const *child; /* by their numbers */
     uint16_t children, place;                /* place: among its parent's children */
     uint8_t name_bytes, depth;
-    uint8_t wire; /* the wire type of one value */
+    uint8_t wire;        /* the wire type of one value, or of the message that has it by its form */
+    bool has_declared;   /* a child has a declared default */
+    uint16_t own_values; /* one for each child, and for each 64 bytes of their declared defaults */
 };
 
 struct schema {
@@ -127,6 +151,12 @@ static inline bool schema_is_real(const struct schema_field *f)
     return f->kind == SCHEMA_DOUBLE || f->kind == SCHEMA_FLOAT;
 }
 
+/* Is one value of it a string or bytes? */
+static inline bool schema_is_text(const struct schema_field *f)
+{
+    return f->kind == SCHEMA_STRING || f->kind == SCHEMA_BYTES;
+}
+
 /* Is one value of it a number in JSON, unless that is NaN or infinite? */
 static inline bool schema_is_number(const struct schema_field *f)
 {
@@ -142,8 +172,15 @@ static inline int32_t schema_column_id(const struct schema_field *f)
     return (int32_t)(f->schema->type << SCHEMA_ID_BITS | f->id);
 }
 
-/* As in a .proto file: "sint64". */
-const char *schema_kind_name(enum schema_kind kind);
+/* The type of one value, as in a .proto file: "sint64", or "Duration". */
+const char *schema_kind_name(const struct schema_field *f);
+/* The wire type of a bare value of this kind. */
+unsigned schema_kind_wire(enum schema_kind kind);
+/* If one of Google's messages with this name, like "Duration", is read as one value, gives the
+ * field its kind and form, and returns true. */
+bool schema_take_well_known(struct schema_field *f, const char *name);
+/* Has a field a form or a declared default? Nodes of release 0.9 cannot read such a schema. */
+bool schema_has_forms_or_defaults(const struct schema *s);
 
 /* --- finding fields --------------------------------------------------------------------------- */
 
@@ -198,6 +235,10 @@ struct schema_field *schema_add(struct schema *s, const struct schema_field *par
 /* Appends a value to an enum; no other field may have got one since its first. False: no room. */
 bool schema_add_word(struct schema *s, struct schema_field *f, const char *name, size_t bytes,
                      int32_t number);
+/* Gives a field with its kind a declared default, with a copy of a text. False: no room. */
+bool schema_declare(struct schema *s, struct schema_field *f, struct body_cell value);
+/* Have two revisions of a field the same declared default, or both none? */
+bool schema_declare_alike(const struct schema_field *a, const struct schema_field *b);
 /* Checks the fields, and links them. Returns 0, or -EINVAL and a sentence that names a field. */
 int schema_finish(struct schema *s, char error[SCHEMA_ERROR_BYTES]);
 

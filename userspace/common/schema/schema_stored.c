@@ -7,10 +7,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "base/text_fault.h"
 #include "schema/schema.h"
 
-enum { PARENT, NUMBER, NAME, KIND, LABEL, ID, ONEOF, IS_REMOVED, ENUM, FORMER };
+enum { PARENT, NUMBER, NAME, KIND, LABEL, ID, ONEOF, IS_REMOVED, ENUM, FORMER, DEFAULT };
+enum { KINDS_OF_A_FORM = 32, LABEL_WITH_DEFAULT = 4 };
+
+static_assert((int)SCHEMA_KINDS <= KINDS_OF_A_FORM, "a kind and a form share a number");
 
 /* A number that is left out is 0. One that is too high becomes max, which no check accepts. */
 static uint32_t number_at(const json_t *row, size_t place, uint32_t max)
@@ -42,6 +46,21 @@ static bool read_words(struct schema *s, struct schema_field *f, const json_t *a
     return true;
 }
 
+static bool read_default(struct schema *s, struct schema_field *f, const json_t *value)
+{
+    uint8_t text[SCHEMA_BYTES_MAX / 2];
+    const ssize_t bytes =
+        text_hex(json_string_value(value) ?: "", json_string_length(value), text, sizeof text);
+
+    f->label = SCHEMA_OPTIONAL;
+    if (!schema_is_text(f))
+        return json_is_integer(value) &&
+               schema_declare(s, f,
+                              (struct body_cell){ (uint64_t)json_integer_value(value), text });
+    return json_is_string(value) && bytes >= 0 &&
+           schema_declare(s, f, (struct body_cell){ (uint64_t)bytes, text });
+}
+
 static bool read_fields(struct schema *s, const json_t *all, json_t *words)
 {
     for (size_t i = 0; i < json_array_size(all); i++) {
@@ -56,11 +75,14 @@ static bool read_fields(struct schema *s, const json_t *all, json_t *words)
             !read_words(s, f, all, words))
             return false;
         f->number = number_at(row, NUMBER, UINT32_MAX);
-        f->kind = (uint8_t)number_at(row, KIND, UINT8_MAX);
+        f->kind = (uint8_t)number_at(row, KIND, UINT8_MAX) % KINDS_OF_A_FORM;
+        f->form = (uint8_t)number_at(row, KIND, UINT8_MAX) / KINDS_OF_A_FORM;
         f->label = (uint8_t)number_at(row, LABEL, UINT8_MAX);
         f->id = number_at(row, ID, UINT32_MAX);
         f->oneof = (uint8_t)number_at(row, ONEOF, UINT8_MAX);
         f->is_removed = number_at(row, IS_REMOVED, 1);
+        if (f->label == LABEL_WITH_DEFAULT && !read_default(s, f, json_array_get(row, DEFAULT)))
+            return false;
     }
     return true;
 }
@@ -126,14 +148,33 @@ static int write_words(json_t *list, const struct schema_field *f)
     return e == 0 ? (int)place + 1 : -ENOMEM;
 }
 
+static json_t *write_default(const struct schema_field *f)
+{
+    char *hex = schema_is_text(f) ? malloc(2 * f->declared.number + 1) : NULL;
+    json_t *text = hex != NULL
+                       ? json_stringn(hex, text_hex_put(hex, f->declared.data, f->declared.number))
+                       : NULL;
+
+    free(hex);
+    return schema_is_text(f) ? text : json_integer((json_int_t)f->declared.number);
+}
+
 static json_t *write_field(const struct schema_field *f, json_t *words)
 {
     const int place = write_words(words, f);
-    json_t *row = place < 0 ? NULL
-                            : json_pack("[iisiiiiiis]", (int)(f->parent - f->schema->field),
-                                        (int)f->number, f->name, f->kind, f->label, (int)f->id,
-                                        f->oneof, f->is_removed, place, f->former);
+    json_t *row = place < 0
+                      ? NULL
+                      : json_pack("[iisiiiiiis]", (int)(f->parent - f->schema->field),
+                                  (int)f->number, f->name, f->kind + KINDS_OF_A_FORM * f->form,
+                                  f->declared.data != NULL ? LABEL_WITH_DEFAULT : f->label,
+                                  (int)f->id, f->oneof, f->is_removed, place, f->former);
 
+    if (f->declared.data != NULL) {
+        if (json_array_append_new(row, write_default(f)) == 0)
+            return row;
+        json_decref(row);
+        return NULL;
+    }
     for (size_t last = FORMER; f->former[0] == '\0' && last > ID && number_at(row, last, 1) == 0;)
         json_array_remove(row, last--);
     return row;

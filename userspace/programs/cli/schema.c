@@ -13,6 +13,7 @@
 #include "cli/common/text_file.h"
 #include "cli/common/type_names.h"
 #include "cli/rule/rule_ask.h"
+#include "schema/body.h"
 #include "schema/descriptor.h"
 #include "schema/evolve.h"
 #include "schema/schemas.h"
@@ -103,6 +104,18 @@ static int schema_list(const struct schema_options *o)
     return list != NULL ? cli_print_json(json_pack("{so}", "schemas", list), rc) : rc;
 }
 
+/* The declared default as a query prints it, or NULL. */
+static const char *default_text(const struct schema_field *f)
+{
+    static struct buffer json;
+
+    if (f->declared.data == NULL)
+        return NULL;
+    json.bytes = 0;
+    body_append_json(&json, (struct body_node){ f, f->declared, .is_entry = false }, false);
+    return buffer_text(&json);
+}
+
 static json_t *field_json(const struct schema_field *f)
 {
     char path[SCHEMA_PATH_BYTES], type[SCHEMA_TYPE_BYTES];
@@ -114,10 +127,10 @@ static json_t *field_json(const struct schema_field *f)
     }
     for (uint32_t i = 0; i < f->words; i++)
         json_object_set_new(values, f->word[i].name, json_integer(f->word[i].number));
-    return json_pack("{ss si ss so* sb so so*}", "name", schema_path(path, f), "number",
+    return json_pack("{ss si ss so* sb so so* ss*}", "name", schema_path(path, f), "number",
                      (int)f->number, "type", schema_type_text(type, f), "oneof",
                      f->oneof != 0 ? json_integer(f->oneof) : NULL, "removed", f->is_removed,
-                     "former_names", former, "values", values);
+                     "former_names", former, "values", values, "default", default_text(f));
 }
 
 static void field_print(const struct schema_field *f, int width)
@@ -129,6 +142,8 @@ static void field_print(const struct schema_field *f, int width)
         printf("%s%s%s", i == 0 ? " (" : ", ", f->word[i].name, i + 1 == f->words ? ")" : "");
     if (f->oneof != 0)
         printf("; in oneof %u", f->oneof);
+    if (f->declared.data != NULL)
+        printf("; default %s", default_text(f));
     printf("%s%s%s\n", f->former[0] != '\0' ? "; formerly " : "", f->former,
            f->is_removed ? "; removed" : "");
 }

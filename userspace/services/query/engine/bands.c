@@ -170,7 +170,7 @@ static void find_of_field(const struct banded *b, const struct scan *s, unsigned
     struct scan_field p;
 
     scan_body_find(s, chunk, f, &p);
-    if (p.outer->kind == SCHEMA_MESSAGE && p.vector.parts == 0)
+    if ((p.outer->kind == SCHEMA_MESSAGE || f->form != SCHEMA_BARE) && p.vector.parts == 0)
         find_of_cells(b, s, &p, rows, ret);
     else if (!b->has_bands)
         find_of_column(b, SCHEMA_BYTES, s, &p, rows, ret);

@@ -94,7 +94,7 @@ static bool has_two(const struct stripe_vector *v, uint64_t fields, uint32_t row
     return false;
 }
 
-/* Would body_check_field() accept every row? With a list, it does not find out. */
+/* Would body_check_field() accept every row? With a list or a wrapper, it does not find out. */
 static bool parts_fit(const struct schema_field *f, const struct stripe_vector *v, uint32_t rows)
 {
     uint64_t members[UINT8_MAX + 1] = { 0 }; /* by oneof */
@@ -106,7 +106,7 @@ static bool parts_fit(const struct schema_field *f, const struct stripe_vector *
 
         if (in == NULL)
             continue;
-        if (schema_is_list(in) || p->column.kind != in->wire ||
+        if (schema_is_list(in) || in->form != SCHEMA_BARE || p->column.kind != in->wire ||
             !(p->vector.parts > 0 ? parts_fit : values_fit)(in, &p->vector, rows))
             return false;
         members[in->oneof] |= UINT64_C(1) << in->number;
@@ -188,8 +188,8 @@ struct body_cell scan_body_cell(const struct scan *s, const struct scan_field *p
         *is_misfit = true;
         return none;
     }
-    const struct body_node n =
-        body_field(&check, f, p->outer, cell_of(&p->vector, p->outer->wire, row));
+    const struct body_cell outer = body_unwrap(p->outer, cell_of(&p->vector, p->outer->wire, row));
+    const struct body_node n = body_field(&check, f, p->outer, outer);
 
     *is_misfit |= check.fault != BODY_FITS;
     return n.field == NULL ? none : (struct body_cell){ n.cell.number, n.cell.data ?: absent.text };
@@ -201,6 +201,9 @@ struct making {
     bool all_have;
     struct stripe_vector value, nanos;
     struct scan_field place;
+    /* The cell of a row that lacks the field but has its message, and the place of that message. */
+    struct body_cell declared;
+    struct scan_field message;
 };
 
 static void find_way(const struct scan *s, unsigned chunk, const struct schema_field *f,
@@ -211,7 +214,12 @@ static void find_way(const struct scan *s, unsigned chunk, const struct schema_f
     scan_body_find(s, chunk, f, &ret->place);
     ret->all_have = scan_body_all_have(p);
     ret->value = p->vector;
-    ret->way = p->outer == f && p->vector.parts == 0 ? AS_STORED : FROM_MESSAGE;
+    ret->way =
+        p->outer == f && p->vector.parts == 0 && f->form == SCHEMA_BARE ? AS_STORED : FROM_MESSAGE;
+    ret->declared = p->outer == f ? f->declared : (struct body_cell){ 0 };
+    ret->message.bits = 0;
+    if (ret->declared.data != NULL && f->depth > 1)
+        scan_body_find(s, chunk, f->parent, &ret->message);
     if (p->vector.parts > 0 && f->kind == SCHEMA_TIMESTAMP) {
         ret->way = AS_NS;
         ret->value = *find_part(&p->vector, SECONDS, WIRE_VARINT);
@@ -251,7 +259,7 @@ void scan_body_cells(const struct scan *s, const struct schema_field *f, const s
 
         prefetch_run(&m->value, at);
         if (!m->all_have && !scan_body_has(s, &m->place, at))
-            ret[i] = (struct body_cell){ 0 };
+            ret[i] = scan_body_has(s, &m->message, at) ? m->declared : (struct body_cell){ 0 };
         else if (m->way == AS_NS)
             ret[i] = (struct body_cell){
                 stripe_value(&m->value, at) * NS_PER_S + stripe_value(&m->nanos, at), body_in_ns

@@ -50,7 +50,8 @@ static inline bool scan_body_has(const struct scan *s, const struct scan_field *
            memchr(l->step, (int)p->column, l->steps) != NULL;
 }
 
-/* One cell as of event_vectors.body, where the vector has messages as texts. f may be a message. */
+/* One cell as of event_vectors.body, where the vector has messages or wrappers as texts. f may be
+ * a message. */
 struct body_cell scan_body_cell(const struct scan *s, const struct scan_field *p,
                                 const struct schema_field *f, uint32_t row, bool *is_misfit);
 /* As event_vectors.body, for n plain rows. */

@@ -5,6 +5,7 @@
  * A body is checked before any of it is put, so a row never has a part of a field.
  */
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/protobuf/short_text.h"
@@ -81,7 +82,7 @@ static void put_message(struct event_batch *b, struct column_vector *v, uint32_t
         return;
     row = column_child_row(v, row);
     (void)body_split(&check, v->column->field, message, cell);
-    b->values += v->column->children;
+    b->values += MAX(v->column->children, v->column->field->own_values);
     for (struct column_vector *in = v->child; in < v->child + v->column->children; in++) {
         const struct schema_field *f = in->column->field;
 
@@ -108,7 +109,7 @@ static void put_value(struct event_batch *b, struct column_vector *v, uint32_t r
             body_value((struct body_node){ f, cell, .is_entry = true }, false, made);
 
         column_put_text(v, row, word.text, word.bytes);
-    } else if (f->wire == WIRE_LENGTH) {
+    } else if (schema_is_text(f)) {
         column_put_text(v, row, cell.data ?: (const uint8_t *)"", cell.number);
     } else if (f->kind == SCHEMA_BOOL) {
         column_put_bool(v, row, cell.number != 0);
@@ -298,7 +299,7 @@ static bool put_usual(struct column_vector *v, uint32_t row, const struct body_c
     if (!column_make_room(v, row, n) ||
         !(f->kind == SCHEMA_ENUM        ? put_words(v, cell, n)
           : f->kind == SCHEMA_TIMESTAMP ? put_times(v, cell, n, in_ns)
-          : f->wire == WIRE_LENGTH      ? put_texts(v, cell, n)
+          : schema_is_text(f)           ? put_texts(v, cell, n)
                                         : put_numbers(v, cell, n)))
         return false;
     v->length += n;

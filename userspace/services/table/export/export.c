@@ -126,8 +126,9 @@ static struct column describe(const struct export *x, unsigned at, const struct 
     if (r->what == sluice_v1_QueryRequest_What_BARS) {
         c.type = of_bar[x->of_bar[at]->kind];
     } else if (group != NULL) { /* a time and bytes stay the text that names the group */
-        c.type =
-            group->wire == WIRE_LENGTH ? COLUMN_TEXT : schema_column_type(group, COLUMN_FOR_ARROW);
+        c.type = schema_kind_wire(group->kind) == WIRE_LENGTH
+                     ? COLUMN_TEXT
+                     : schema_column_type(group, COLUMN_FOR_ARROW);
     } else if (rows_are_counts(r)) {
         c.type = at == ROWS_COUNT_EVENTS                            ? COLUMN_LONG
                  : r->what == sluice_v1_QueryRequest_What_BY_MINUTE ? COLUMN_TIME

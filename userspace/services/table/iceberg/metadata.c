@@ -123,7 +123,7 @@ json_t *iceberg_metadata_make(const struct iceberg_config *config, const char *r
         "schemas", schema_of(TABLE_SHAPE_FIRST, NULL, 0),
         "default-spec-id", 0,
         "partition-specs", "spec-id", 0, "fields",
-            "name", "time_day", "transform", "day", "field-id", 1000,
+            "name", ICEBERG_DAY_FIELD, "transform", "day", "field-id", 1000,
                 "source-id", EVENT_COLUMN_TIME,
             "name", "type", "transform", "identity", "field-id", 1001,
                 "source-id", EVENT_COLUMN_TYPE,

@@ -19,6 +19,9 @@
 
 #include "table/iceberg/iceberg.h"
 
+/* The partition field that no column may be named like. */
+#define ICEBERG_DAY_FIELD "time_day"
+
 /* The metadata of an empty table with TABLE_SHAPE_FIRST. `root` is as in iceberg_layout. */
 json_t *iceberg_metadata_make(const struct iceberg_config *config, const char *root);
 /* Gives such metadata another shape. */

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/wire/peer_frame.h"
 #include "daemon/answer/rule/asked.h"
 #include "deliver/message/template.h"
 #include "deliver/rule_event.h"
@@ -15,6 +16,7 @@
 #include "schema/schemas.h"
 #include "store/rules/formats.h"
 #include "table/columns/event_columns.h"
+#include "table/iceberg/metadata.h"
 
 #define TRIES 8u /* while other operators change schemas or name types, too */
 
@@ -112,6 +114,12 @@ static int find_type(struct asked *a, struct revision *c, uint32_t chosen)
                             "a type with a schema cannot be called %s, because events or templates "
                             "have the field %s: choose another name",
                             name, hidden);
+    /* A schema of release 0.9 may have this name, and can still be changed. */
+    if (strcasecmp(name, ICEBERG_DAY_FIELD) == 0 && number_of_schema(name) == 0)
+        return asked_refuse(a, -EINVAL,
+                            "a type with a schema cannot be called %s, because the table has a "
+                            "partition field of that name: choose another name",
+                            name);
     if (type == ALARM_EVENT_TYPE)
         return asked_refuse(a, -EINVAL, "the events of alarms have the number %u: choose another",
                             type);
@@ -187,13 +195,29 @@ static int make_delete(struct asked *a, struct revision *c)
     return c->next != NULL ? 0 : -ENOMEM;
 }
 
+static int check_upgrade(struct asked *a, const struct schema *next)
+{
+    const int lacking = schema_has_forms_or_defaults(next)
+                            ? cluster_lacking(a->p->cluster, PEER_VERSION_CRASHES)
+                            : 0;
+
+    if (lacking < 0)
+        return asked_refuse(a, lacking, "this node is being stopped");
+    if (lacking > 0)
+        return asked_refuse(a, -EOPNOTSUPP,
+                            "%s: earlier releases do not know wrappers, Duration and declared "
+                            "defaults",
+                            cluster_lack((uint32_t)lacking).text);
+    return 0;
+}
+
 static int make_change(struct asked *a, struct revision *c)
 {
     const bool sets = a->request->kind == KIND(SCHEMA_SET);
     int e = pipeline_settings(a->p, &c->settings) ?: sets ? make_set(a, c) : make_delete(a, c);
 
     if (e == 0)
-        e = check_rules(a, c->next);
+        e = check_upgrade(a, c->next) ?: check_rules(a, c->next);
     if (e == 0 && (e = schema_write(c->entry.definition, c->next)) == -EMSGSIZE)
         return asked_refuse(a, e,
                             "%s is too large: a schema has at most %u bytes, with what was removed",
