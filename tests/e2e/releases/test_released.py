@@ -449,6 +449,17 @@ def test_schemas(commit: str, has_checkpoint: bool) -> None:
     assert node.json("schema", "set", "deleted", schema_rig.Proto().descriptors, "Leg")["revision"] == 3
 
 
+@released("defaults.tar.xz")
+def test_defaults(commit: str) -> None:
+    """schemas in a checkpoint and after it keep their declared defaults, wrappers and Durations"""
+    home, expected = unpacked(commit, "defaults")
+    with kept_node(home, 1) as node:
+        holds(node, expected)
+        for name in "early", "late":
+            assert [e[name] for e in lines(node, "query", "--type", name)] == [
+                {"qty": -5, "desk": "main", "cap": 1.5, "took": 2 * 10**9}]
+
+
 @released("scores.tar.xz")
 @pytest.mark.parametrize("has_bucket", (False, True))
 def test_scores(commit: str, has_bucket: bool) -> None:
