@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 from websockets.legacy.protocol import broadcast
 
-from exchange_rig import REFUSALS, Exchange, iso
+from exchange_rig import LONG_SILENCE_MS, REFUSALS, Exchange, iso
 from sluice_node import Node, wait_until
 from stalls import excused_by_stall, repeat_after_stall
-from test_exchanges import book, book_agrees, changes, collector, exact, run, stored, uncovered
+from test_exchanges import READY, book, book_agrees, changes, collector, exact, run, stored, uncovered
 
 
 @pytest.fixture(scope="module")
@@ -280,6 +280,32 @@ def test_bad_symbol_in_a_batch(node: Node, manner: str, capsys: pytest.CaptureFi
         wait_until(lambda: len(stored(node, manner, "trade")) == len(good), "all trades")
     assert failing(capsys.readouterr().out) == {f"{manner}/BAD-USD/trades"}
     assert "closes" in manner or connections(x) == 1
+
+
+class Omitting(Exchange):
+    """It has the symbol `omitted`, but neither confirms nor refuses its subscription."""
+    omitted = ""
+
+    def _symbols_in(self, request: Any) -> list[str]:
+        return [symbol for symbol in super()._symbols_in(request) if symbol != self.omitted]
+
+
+@pytest.mark.parametrize("name", ["coinbase", "deribit", "hyperliquid", "kraken", "okx"])
+def test_left_out_of_the_confirmation(node: Node, name: str, capsys: pytest.CaptureFixture[str]) -> None:
+    """it alone fails, although the confirmed symbol has no event either, and it is subscribed again"""
+    assert "\nconfirm_ms: " in (READY / f"{name}.yaml").read_text()
+    x, source = Omitting(name), "omits-" + name
+    routed = x.beside("ROUTED")
+    x.omitted = routed.symbol
+    with x, collector(node, x, source, "trades", routed.symbol, confirm_ms=LONG_SILENCE_MS) as says:
+        says(f"{source}/ROUTED/trades: the exchange refuses the subscription: it has not confirmed")
+        x.omitted = ""
+        routed.wait_subscribed("trades")
+        x.trade()
+        routed.trade()
+        wait_until(lambda: len(stored(node, source, "trade")) == 2, "both trades")
+    assert failing(capsys.readouterr().out) == {f"{source}/ROUTED/trades"}
+    assert (connections(x), x.subscriptions["trades"]) == (1, 1)
 
 
 def test_several_connections(node: Node, capsys: pytest.CaptureFixture[str]) -> None:

@@ -48,7 +48,7 @@ ANSWERS: dict[str, dict[str, Any]] = {
     "hyperliquid": {"channel": "subscriptionResponse", "data": {"method": "subscribe"}},
     "binance": {"result": None, "id": 1}, "coinbase": {"type": "subscriptions"},
     "kraken": {"method": "subscribe", "success": True}, "okx": {"event": "subscribe"},
-    "bybit": {"op": "subscribe", "success": True}, "deribit": {"jsonrpc": "2.0", "id": 1, "result": ["a"]}}
+    "bybit": {"op": "subscribe", "success": True}, "deribit": {"jsonrpc": "2.0", "id": 1, "result": []}}
 
 
 class Trade(NamedTuple):
@@ -319,10 +319,20 @@ class Exchange:
             return [topic["instId"] for topic in request["args"]]
         return list(request["product_ids"] if self.family == "coinbase" else request["params"]["symbol"])
 
+    def _confirm(self, ws: Any, symbols: list[str], verb: str = "subscribe") -> None:
+        """Accepts a message for these symbols, and names them if the exchange does that."""
+        names: dict[str, list[dict[str, Any]]] = {
+            "coinbase": [{"channels": [{"product_ids": symbols if verb == "subscribe" else []}]}],
+            "deribit": [{"result": [f"channel.{symbol}.100ms" for symbol in symbols]}],
+            "hyperliquid": [{"data": {"method": "subscribe", "subscription": {"coin": one}}} for one in symbols],
+            "kraken": [{"result": {"symbol": symbol}} for symbol in symbols],
+            "okx": [{"arg": {"instId": symbol}} for symbol in symbols]}
+        for more in names.get(self.family, [{}]):
+            broadcast([ws], json.dumps(ANSWERS[self.family] | more).replace('"subscribe"', f'"{verb}"'))
+
     def _subscription(self, ws: Any, channel: str, text: str) -> None:
         symbols = self._symbols_in(json.loads(text))
         named = [x for x in (self, *self.others) if x.symbol in symbols]
-        answer = json.dumps(ANSWERS[self.family])
         if self.name == "bybit-spot" and len(symbols) > 10:
             named = []
         if len(named) < len(symbols) and self.family in REFUSALS:
@@ -330,12 +340,12 @@ class Exchange:
             if self.refuses_whole or not named:
                 return
         if "unsubscribe" in text.lower():
-            broadcast([ws], answer.replace('"subscribe"', '"unsubscribe"'))
+            self._confirm(ws, [x.symbol for x in named], "unsubscribe")
             for x in named:
                 x.subscribers[channel].discard(ws)
                 x.unsubscriptions[channel] += 1
             return
-        broadcast([ws], answer)
+        self._confirm(ws, [x.symbol for x in named])
         for x in named:
             if channel == "books" and self.family != "binance":
                 broadcast([ws], json.dumps(x._book_message(x.levels()[0], x.levels()[1])))

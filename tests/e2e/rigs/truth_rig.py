@@ -13,7 +13,7 @@ from typing import Any
 
 from websockets.legacy.protocol import broadcast
 
-from exchange_rig import ANSWERS, CHANNELS, Exchange, Levels, Trade
+from exchange_rig import CHANNELS, Exchange, Levels, Trade
 
 DEPTH = 10  # of books whose exchange sends the levels that move up; Kraken's checksum covers so many
 MIDDLE, SWING, WIDTH = 1000, 45, 80  # the first price, how far it may go, and how far orders reach
@@ -174,7 +174,7 @@ class Venue(Exchange):
     def _subscription(self, ws: Any, channel: str, text: str) -> None:
         verb = "unsubscribe" if "unsubscribe" in text.lower() else "subscribe"
         symbols = self._symbols_in(json.loads(text))
-        broadcast([ws], json.dumps(ANSWERS[self.family]).replace("subscribe", verb))
+        self._confirm(ws, symbols, verb)
         for market in (one for one in self.markets if one.symbol in symbols):
             subscriptions = market.streams[channel].subscriptions
             if verb == "unsubscribe":

@@ -16,6 +16,7 @@
 #define OVERLAP_MS 3000u /* the defaults of an exchange's description */
 #define STALL_MS   30000u
 #define QUIET_MS   300000u
+#define CONFIRM_MS 20000u
 
 static struct market *const first = &rig.market[FIRST], *const second = &rig.market[SECOND];
 
@@ -189,6 +190,84 @@ static void a_thin_stream_that_was_dead_on_the_old_connection_gets_a_gap(void **
     expect_undisturbed(second);
 }
 
+/* Lets the exchange confirm by name. Returns once both symbols are subscribed, neither of which is
+ * confirmed yet. Nobody trades. */
+static void subscribe_unconfirmed(const char *confirm_list)
+{
+    rig.reader->channel[CHANNEL_TRADES].keys.confirm_ms = CONFIRM_MS;
+    rig.reader->channel[CHANNEL_TRADES].keys.confirm_list = confirm_list;
+    while (first->subscriptions == 0)
+        pass(TURN_MS);
+}
+
+static void an_unconfirmed_stream_fails_until_it_is_confirmed(void **state)
+{
+    subscribe_unconfirmed(NULL);
+    confirm(&rig.socket[0], SECOND);
+    second->period_ms = 500;
+    expect_rise_after(&first->alarms, CONFIRM_MS);
+    for (unsigned s = 0; s < 60; s++) {
+        pass(1000);
+        assert_true(first->is_failing);
+    }
+    assert_true(first->subscriptions > 2);
+    confirm(&rig.socket[0], FIRST);
+    pass(6000);
+    assert_false(first->is_failing);
+    assert_int_equal(rig.sockets, 1);
+    expect_undisturbed(second);
+}
+
+static void a_stream_that_a_list_leaves_out_fails_soon(void **state)
+{
+    subscribe_unconfirmed("accepted");
+    pass(CONFIRM_MS / 2);
+    confirm(&rig.socket[0], SECOND);
+    expect_rise_after(&first->alarms, 2000 + TURN_MS);
+    assert_int_equal(second->alarms, 0);
+}
+
+static void slow_confirmations_raise_no_alarm(void **state)
+{
+    subscribe_unconfirmed(NULL);
+    confirm(&rig.socket[0], SECOND);
+    pass(CONFIRM_MS - 1000);
+    confirm(&rig.socket[0], FIRST);
+    pass_suspended(STALL_MS); /* the reply waits in the socket beyond every limit */
+    pass(2 * CONFIRM_MS);
+    assert_int_equal(rig.errors + first->alarms + second->alarms, 0);
+    assert_int_equal(first->subscriptions, 1);
+}
+
+static void a_connection_that_stalls_before_it_confirms_fails_no_stream(void **state)
+{
+    subscribe_unconfirmed(NULL);
+    rig.socket[0].is_frozen = true;
+    while (first->subscriptions == 1)
+        pass(TURN_MS);
+    assert_int_equal(rig.sockets, 2);
+    confirm(&rig.socket[1], FIRST);
+    confirm(&rig.socket[1], SECOND);
+    pass(2 * CONFIRM_MS);
+    assert_int_equal(first->alarms + second->alarms, 0);
+}
+
+static void an_unconfirmed_stream_does_not_take_over_in_a_renewal(void **state)
+{
+    rig.reader->channel[CHANNEL_TRADES].keys.renew_ms = RENEW_MS;
+    subscribe_unconfirmed(NULL);
+    warm_up(500);
+    while (first->subscriptions == 1)
+        pass(TURN_MS);
+    rig.socket[1].is_subscribed[FIRST] = false;
+    pass(4 * OVERLAP_MS);
+    assert_true(rig.socket[0].is_open);
+    rig.socket[1].is_subscribed[FIRST] = true;
+    pass(4 * OVERLAP_MS);
+    assert_false(rig.socket[0].is_open);
+    expect_undisturbed(first);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, rig_open, rig_close)
 
 int main(void)
@@ -205,6 +284,11 @@ int main(void)
         TEST(a_renewal_comes_on_time_and_leaves_no_gap),
         TEST(the_old_connection_stays_until_a_thin_stream_proves_to_be_quiet),
         TEST(a_thin_stream_that_was_dead_on_the_old_connection_gets_a_gap),
+        TEST(an_unconfirmed_stream_fails_until_it_is_confirmed),
+        TEST(a_stream_that_a_list_leaves_out_fails_soon),
+        TEST(slow_confirmations_raise_no_alarm),
+        TEST(a_connection_that_stalls_before_it_confirms_fails_no_stream),
+        TEST(an_unconfirmed_stream_does_not_take_over_in_a_renewal),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -58,6 +58,16 @@ static void deliver(struct websocket *w, const char *text)
         buffer_put(&w->inbox, text, strlen(text) + 1);
 }
 
+/* Sends the reply of an exchange that names the symbols which it has accepted. */
+static inline void confirm(struct websocket *w, enum symbol symbol)
+{
+    char text[128];
+
+    snprintf(text, sizeof text, "{\"op\":\"subscribe\",\"success\":true,\"accepted\":[\"%s\"]}",
+             symbol_names[symbol]);
+    deliver(w, text);
+}
+
 static void trade(enum symbol symbol)
 {
     char text[256];

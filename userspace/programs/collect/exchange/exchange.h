@@ -131,15 +131,16 @@ struct exchange_stream {
     struct feed_range range;
     enum stream_state state;
 
-    uint64_t request;   /* the number of the message that has subscribed it; 0: none has */
-    uint64_t due_ns;    /* monotonic: its next message is not sent before then */
-    uint64_t asked_ns;  /* monotonic: when it was last subscribed */
-    uint64_t live_ns;   /* monotonic: when it last became live */
-    unsigned restarts;  /* that have followed each other quickly */
-    bool is_alone;      /* its request had no other symbol */
-    bool is_confirmed;  /* an event, or a reply with its name, has followed its request */
-    bool has_odd_price; /* a price that converts no size has been reported */
-    bool has_lost;      /* it has a hole, so it cannot take over the old connection's coverage */
+    uint64_t request;    /* the number of the message that has subscribed it; 0: none has */
+    uint64_t due_ns;     /* monotonic: its next message is not sent before then */
+    uint64_t asked_ns;   /* monotonic: when it was last subscribed */
+    uint64_t confirm_ns; /* monotonic: when the confirmation of that subscription is overdue */
+    uint64_t live_ns;    /* monotonic: when it last became live */
+    unsigned restarts;   /* that have followed each other quickly */
+    bool is_alone;       /* its request had no other symbol */
+    bool is_confirmed;   /* an event, or a reply with its name, has followed its request */
+    bool has_odd_price;  /* a price that converts no size has been reported */
+    bool has_lost;       /* it has a hole, so it cannot take over the old connection's coverage */
 
     uint64_t first_ms, next_ms; /* Unix: where its first and its next range begin; 0: unknown */
     uint64_t event_ms;          /* the exchange's time of the last event */
@@ -270,6 +271,12 @@ static inline bool exchange_stream_is_live(const struct exchange_stream *s)
 static inline bool exchange_stream_is_ending(const struct exchange_stream *s)
 {
     return s->state == STREAM_LEAVING || s->state == STREAM_DRAINING;
+}
+
+/* Does it lack a confirmation that the exchange gives for every accepted subscription? */
+static inline bool exchange_stream_is_unconfirmed(const struct exchange_stream *s)
+{
+    return s->line->channel->keys.confirm_ms != 0 && !s->is_confirmed;
 }
 
 /* Is its connection being replaced? */
@@ -409,6 +416,8 @@ void exchange_reply_take(struct exchange_line *l, const char *text, size_t bytes
                          const char *error);
 /* The exchange has accepted the stream's subscription. */
 void exchange_reply_confirm(struct exchange_stream *s);
+/* Refuses a stream whose confirmation is overdue. */
+void exchange_reply_tend(struct exchange_stream *s);
 /* The exchange has closed the connection, which may be its reply to a subscription. */
 void exchange_reply_close(struct exchange_line *l);
 

@@ -78,6 +78,7 @@ static const struct key {
     KEY(connections_max, OF_FILE),       KEY(subscriptions_max, OF_FILE),
     KEY(subscribe_ms, OF_FILE),          KEY(subscribe_burst, OF_FILE),
     KEY(counts_rest, OF_FILE),
+    KEY(confirm_ms, OF_ALL),             KEY(confirm_list, OF_ALL),
     KEY(contract_size, 1 << CHANNEL_LIQUIDATIONS), KEY(contract_inverse, 1 << CHANNEL_LIQUIDATIONS),
     { NULL, 0, 0, 0 },
 };
@@ -263,6 +264,10 @@ static int addresses_read(struct exchange *x, const struct origin *feed)
 static int transport_read(struct exchange_keys *k, const struct origin *feed,
                           const struct origin *file, const struct yaml_node *channel)
 {
+    if (k->confirm_list != NULL && k->confirm_ms == 0)
+        return REFUSE(file, channel, "confirm_list needs confirm_ms");
+    if (k->poll != NULL || k->whole_market) /* no subscription names a symbol */
+        k->confirm_ms = 0;
     if (k->poll != NULL) {
         k->url = NULL;
         if (k->rest_url == NULL)

@@ -42,9 +42,12 @@ struct exchange_keys {
     /* Subscriptions. */
     const char *subscribe, *unsubscribe, *topic, *channel;
     uint64_t topics_max; /* the symbols that one message covers */
-    bool whole_market;   /* one subscription brings all symbols, also those of no feed */
-    bool sparse;         /* events may be rare, so a silence counts only after a busy time */
-    bool with_trades;    /* a quote comes only with a trade, or at the start of a subscription */
+    /* The exchange names each symbol that it accepts within this time. 0: it names none. */
+    uint64_t confirm_ms;
+    const char *confirm_list; /* marks a reply that names all accepted symbols of its request */
+    bool whole_market;        /* one subscription brings all symbols, also those of no feed */
+    bool sparse;              /* events may be rare, so a silence counts only after a busy time */
+    bool with_trades; /* a quote comes only with a trade, or at the start of a subscription */
 
     /* Symbols, and the exchange's list of them. */
     const char *unlisted; /* a pattern; other symbols are subscribed only if the list has them */

@@ -132,6 +132,7 @@ static int link_tend(struct exchange_link *k, bool has_loss)
         return 0;
     streams_tend(l, has_loss);
     EACH_STREAM (s, l) {
+        exchange_reply_tend(s);
         exchange_watch_tend(s);
         exchange_debt_tend(s);
     }

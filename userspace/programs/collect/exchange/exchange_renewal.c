@@ -94,13 +94,14 @@ void exchange_renewal_begin(struct exchange_link *k)
 }
 
 /* A quiet stream that is no book cannot show that its subscription works. So it is enough that the
- * exchange has read the subscription, and has not refused it. */
+ * exchange has read the subscription and has not refused it, unless it confirms subscriptions. */
 static bool is_trusted(const struct exchange_stream *s)
 {
     const struct exchange_line *l = s->line;
 
     return s->state == STREAM_ASKED && l->channel->kind != CHANNEL_BOOKS && !l->has_error &&
-           s->answered_ns != 0 && websocket_answered_ns(l->socket) > s->asked_ns;
+           !exchange_stream_is_unconfirmed(s) && s->answered_ns != 0 &&
+           websocket_answered_ns(l->socket) > s->asked_ns;
 }
 
 /* The old connection has delivered all that came before the new one, so nothing lies between. */

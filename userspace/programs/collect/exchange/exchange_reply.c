@@ -5,6 +5,9 @@
  * connection. If the error names one symbol, that one is refused, and the rest of its message is
  * sent again. Otherwise the message is sent again in smaller parts, until the bad symbol is alone.
  * A wrong guess costs a repeated subscription and no event, since nothing is unsubscribed here.
+ *
+ * An exchange may also refuse a symbol without an error, by leaving it out of its confirmation. The
+ * description's `confirm_ms` says that the exchange confirms by name, so such a symbol is noticed.
  */
 #include "collect/exchange/exchange.h"
 
@@ -14,6 +17,7 @@
 #define PARTS           4u     /* of a message that was refused */
 #define SETTLE_MS       250u   /* for the exchange's further replies to the same message */
 #define CLOSE_MS        2000u  /* a connection that ends so soon after a message ends for it */
+#define LISTED_MS       2000u /* for a stream that a list lacks, in case that list was old */
 #define REFUSED_MS      1000u  /* until a refused symbol is first tried again */
 #define CLOSED_MS       15000u /* the same if the attempt takes a new connection */
 
@@ -207,6 +211,48 @@ static bool error_take(struct exchange_line *l, struct names *n, const char *err
     return true;
 }
 
+static bool awaits_confirmation(const struct exchange_stream *s)
+{
+    return s->state == STREAM_ASKED && s->request != 0 && exchange_stream_is_unconfirmed(s);
+}
+
+/* Confirms the streams that a reply names. If the reply is the list of all that a request has
+ * achieved, the other streams of that request need not wait for long. */
+static void confirmation_take(struct exchange_line *l, struct names *n)
+{
+    const struct exchange_channel *c = l->channel;
+    uint64_t request = 0;
+
+    for (struct exchange_stream *s = names_next(n); s != NULL; s = names_next(n)) {
+        if (awaits_confirmation(s))
+            request = MAX(request, s->request);
+        else if (!is_pending(s))
+            continue;
+        l->names_symbols = true;
+        exchange_reply_confirm(s);
+    }
+    if (request == 0 || !exchange_text_has(n->text, n->bytes, c->keys.confirm_list))
+        return;
+    EACH_STREAM (s, l)
+        if (s->request == request)
+            s->confirm_ns = MIN(s->confirm_ns, c->exchange->now_ns + LISTED_MS * NS_PER_MS);
+}
+
+void exchange_reply_tend(struct exchange_stream *s)
+{
+    const struct exchange_line *l = s->line;
+    const enum stream_health health = exchange_watch_of(s)->health;
+
+    /* A stream that fails for another reason has its own attempts. */
+    if (!awaits_confirmation(s) || (health != HEALTH_SOUND && health != HEALTH_REFUSED))
+        return;
+    /* A confirmation may still wait in the socket. And if the connection has been mute for most of
+     * the time, it has stalled, which is no fault of this stream. */
+    if (l->emptied_ns >= s->confirm_ns &&
+        l->heard_ns + l->channel->keys.confirm_ms * NS_PER_MS / 4 * 3 >= s->confirm_ns)
+        stream_refuse(s, "it has not confirmed this symbol");
+}
+
 void exchange_reply_take(struct exchange_line *l, const char *text, size_t bytes, const char *error)
 {
     const struct exchange *x = l->channel->exchange;
@@ -220,13 +266,9 @@ void exchange_reply_take(struct exchange_line *l, const char *text, size_t bytes
             l->has_error = true;
             l->renew_ns = MIN(l->renew_ns, x->now_ns + EXCHANGE_RETRY_NS);
         }
-    } else if (!exchange_has_passed(x, l->subscription_ns, l->channel->keys.stall_ms)) {
-        for (struct exchange_stream *s = names_next(&n); s != NULL; s = names_next(&n)) {
-            if (!is_pending(s))
-                continue;
-            l->names_symbols = true;
-            exchange_reply_confirm(s);
-        }
+    } else if (l->channel->keys.confirm_ms != 0 ||
+               !exchange_has_passed(x, l->subscription_ns, l->channel->keys.stall_ms)) {
+        confirmation_take(l, &n);
     }
     l->replies = MAX(l->replies, replies);
     assert(l->replies <= l->requests);

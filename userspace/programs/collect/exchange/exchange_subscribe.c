@@ -105,6 +105,7 @@ static void joiners_gather(struct exchange_line *l, struct batch *b)
         exchange_stream_move(s, STREAM_ASKED);
         s->request = l->requests + 1;
         s->asked_ns = l->channel->exchange->now_ns;
+        s->confirm_ns = s->asked_ns + l->channel->keys.confirm_ms * NS_PER_MS;
         s->answered_ns = 0;
         s->is_alone = l->channel->keys.whole_market;
         b->name[b->names++] = s->symbol->name;

@@ -324,7 +324,7 @@ void exchange_watch_tend(struct exchange_stream *s)
             silence_mend(s);
         break;
     case HEALTH_REFUSED:
-        if (is_subscribed && s->answered_ns != 0 &&
+        if (is_subscribed && s->answered_ns != 0 && !exchange_stream_is_unconfirmed(s) &&
             exchange_has_passed(x, s->answered_ns, ACCEPTED_MS))
             recover(s);
         else if (w->closes_line && !is_subscribed && s->line->is_subscribed)
@@ -489,6 +489,7 @@ bool exchange_watch_is_sound(const struct exchange_stream *s)
     const struct exchange_line *l = s->line;
 
     return (s->state == STREAM_ASKED || s->state == STREAM_LIVE) && s->answered_ns != 0 &&
+           !exchange_stream_is_unconfirmed(s) &&
            (s->is_confirmed || (!l->has_error && l->replies >= s->request)) &&
            exchange_watch_of(s)->health == HEALTH_SOUND && l->link->watch.health == HEALTH_SOUND;
 }

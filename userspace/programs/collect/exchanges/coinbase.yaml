@@ -8,6 +8,8 @@ subscribe: '{"type":"subscribe","product_ids":[{topics}],"channels":["{channel}"
 unsubscribe: '{"type":"unsubscribe","product_ids":[{topics}],"channels":["{channel}"]}'
 topic: '"{symbol}"'
 topics_max: 50
+confirm_ms: 20s
+confirm_list: '"subscriptions"'
 send_ms: 500
 connect_burst: 18 # it allows a burst of 20 requests
 rest_url: https://api.exchange.coinbase.com

@@ -5,6 +5,9 @@ format: deribit
 subscribe: '{"jsonrpc":"2.0","id":1,"method":"public/subscribe","params":{"channels":[{topics}]}}'
 unsubscribe: '{"jsonrpc":"2.0","id":1,"method":"public/unsubscribe","params":{"channels":[{topics}]}}'
 topics_max: 250
+# Its reply leaves out the channels that it does not serve, such as the trades of spot pairs that it routes elsewhere.
+confirm_ms: 20s
+confirm_list: '"result"'
 send_ms: 1000
 ping: '{"jsonrpc":"2.0","id":2,"method":"public/test","params":{}}'
 rest_url: https://www.deribit.com

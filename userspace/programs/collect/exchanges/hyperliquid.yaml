@@ -3,6 +3,7 @@ documented: 2026-08-22, the source of tardis-node
 url: wss://api.hyperliquid.xyz/ws
 subscribe: '{"method":"subscribe","subscription":{"type":"{channel}","coin":"{symbol}"}}'
 unsubscribe: '{"method":"unsubscribe","subscription":{"type":"{channel}","coin":"{symbol}"}}'
+confirm_ms: 20s
 ping: '{"method":"ping"}'
 symbol: coin
 hold_ms: 1 # no change follows a snapshot

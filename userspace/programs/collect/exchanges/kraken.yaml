@@ -7,6 +7,7 @@ subscribe: '{"method":"subscribe","params":{"symbol":[{topics}],{channel}}}'
 unsubscribe: '{"method":"unsubscribe","params":{"symbol":[{topics}],{channel}}}'
 topic: '"{symbol}"'
 topics_max: 50
+confirm_ms: 20s
 ping: '{"method":"ping"}'
 
 # The states in which trading is limited, and the warnings in the answer to a subscription.

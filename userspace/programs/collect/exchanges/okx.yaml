@@ -7,6 +7,7 @@ subscribe: '{"op":"subscribe","args":[{topics}]}'
 unsubscribe: '{"op":"unsubscribe","args":[{topics}]}'
 topic: '{"channel":"{channel}","instId":"{symbol}"}'
 topics_max: 50
+confirm_ms: 20s
 ping: ping
 renew_on: '"64008"'
 notice_on: '"notice"'
