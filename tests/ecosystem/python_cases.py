@@ -456,8 +456,12 @@ def questions():
         client.bars("A&B", "1h", start=at[2]).to_arrow()
     daily = dict(type="bar", time="2024-01-10T21:00:00Z", length_ns=86400 * 10 ** 9, open=1, high=1, low=1, close=1)
     client.send([daily], source="closes", symbol="CLOSE", history=True)
-    with raises(sluice.DateWarning, "further east"):
+    with raises(sluice.Error, "two possible dates"):
         client.bars("CLOSE", "1d", end="2024-01-11").to_arrow()
+    with raises(sluice.Error, "no venue"):
+        client.bars("A&B", "1h", session="regular").to_arrow()
+    with raises(sluice.BarWarning, "no sale conditions"):
+        client.bars("A&B", "1h", conditions="cta").to_arrow()
     client.send([dict(type="trade", time="2024-02-01T10:00:00Z", price=2, size=1),
                  {**daily, "time": "2024-01-31T00:00:00Z"}], source="closes", symbol="MIXED", history=True)
     with raises(sluice.BarWarning, "left out"):

@@ -213,18 +213,15 @@ def test_a_killed_run_is_named_with_its_remedy():
     assert stored("Z", "source") == 5000 * ["file"]
 
 
-@pytest.mark.parametrize("zone, warns", [("Australia/Adelaide", "send"), ("Pacific/Kiritimati", "send"),
-                                         ("Pacific/Pago_Pago", "send"), ("Asia/Tehran", "query"),
-                                         ("Asia/Kabul", "query"), ("Asia/Yangon", "query"), ("UTC", None)])
-def test_a_date_gives_its_daily_bar_or_there_is_a_warning(zone, warns):
+@pytest.mark.parametrize("zone", ["Australia/Adelaide", "Pacific/Kiritimati", "Pacific/Pago_Pago", "Asia/Tehran",
+                                  "Asia/Kabul", "Asia/Yangon"])
+def test_a_date_gives_its_daily_bar_or_is_refused(zone):
     rows = "".join(f"2024-01-{day},{zone},2,2,2,2,{day}\n" for day in (10, 11, 12))
-    said = send(write("daily", "date,symbol,open,high,low,close,volume\n" + rows) + " --time-zone " + zone)[1]
-    assert said.count("cannot tell the dates") == (warns == "send")
-    assert run(f"sluice send --dry-run daily --time-zone {zone}")[1].count("cannot tell the dates") == (warns == "send")
+    send(write("daily", "date,symbol,open,high,low,close,volume\n" + rows) + " --time-zone " + zone)
     node.set("time.zone", "America/New_York")
     query = f"sluice query --symbol {zone} --from 2024-01-11 --to 2024-01-12 --bars 1d --json"
-    assert ("chosen by its timestamp" in run(query)[1]) == (warns == "query")
-    assert json.loads(run(query + bool(warns) * f" --time-zone {zone}")[0])["volume"] == 11
+    assert "two possible dates" in run(query, 4)[1]
+    assert json.loads(run(query + f" --time-zone {zone}")[0])["volume"] == 11
 
 
 def test_send_stops_at_withdrawn_rows_and_says_how_to_go_on():

@@ -6,6 +6,7 @@ computed from those trades alone. All cases are asked of the log's open end, of 
 import dataclasses
 import datetime
 import glob
+import itertools
 import json
 import os
 import time
@@ -13,6 +14,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Iterable, Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -244,6 +246,75 @@ def test_the_setting_chooses_sale_conditions_unless_the_query_does(node: Market)
         official = node.bars("symbol=TAPE&length=1m&listing-venue=XNAS")
         assert official == tape if setting == "utp" else "needs conditions" in official
     assert b"cta, utp or none" in node.cli("config", "set", "bars.conditions", "tape", code=None).stderr
+
+
+WAYS = "http", "command", "dir"
+
+
+def test_conditions_in_an_attribute_are_refused_in_every_form_of_the_log(tmp_path: Path) -> None:
+    """An index knows nothing of attributes, so its bars must not answer a query that has a table."""
+    def check() -> None:
+        for setting, option in ("", "&conditions=cta"), ("utp", ""):
+            node.set("bars.conditions", setting)
+            for by, (symbol, name) in itertools.product(WAYS, names.items()):
+                refusal = node.bars(f"symbol={symbol}&length=1m{option}", by)
+                assert name in refusal and "--conditions none" in refusal
+        assert node.bars("symbol=COLUMN&length=1m&conditions=none") == expected(trades, LENGTHS["1m"])
+
+    names, trades = {"LEAN": "condition", "COLUMN": "TR_SCOND"}, sales("a", ALL, symbol="COLUMN")
+    trades[-1]["attributes"] = {"TR_SCOND": "I"}
+    lean = tmp_path / "20240305_lean_Trade_Tick.csv"
+    lean.write_text("34200500,1000000,5,N,40,0\n57630000,1015000,9,N,80,0\n")
+    with Market("unread", log__segment_bytes="1MiB", log__pack_padded_after_s=3600) as node:
+        node.set("log.packs", "off")
+        node.cli("send", "--address", f"127.0.0.1:{node.port}", str(lean))
+        node.load(trades + sales("kraken", ALL, symbol="COIN", venue=""))
+        check()
+        node.end_segment()
+        node.cli("wait", "--for", "indexed")
+        check()
+        assert node.bars("symbol=COIN&length=1m&scan-max=1") == expected(trades, LENGTHS["1m"])
+        node.cli("backup", str(tmp_path / "backup"))
+        assert b"TR_SCOND" in node.cli("query", "--dir", str(tmp_path / "backup"), "--symbol", "COLUMN", "--bars", "1m",
+                                       code=1).stderr
+        node.set("bars.conditions", "")
+        assert node.bars("symbol=COLUMN&length=1m&scan-max=1") == expected(trades, LENGTHS["1m"])
+
+
+def test_a_session_needs_a_calendar_for_each_venue() -> None:
+    """The first trade is before New York's opening, and within the session of CME."""
+    venues = {"LISTED": "XNAS", "ABROAD": "XLON", "LETTER": "N", "BARE": "", "COIN": ""}
+    events = [sale("kraken" if symbol == "COIN" else "a", n, 3600 + n * 7200, symbol=symbol, venue=venue,
+                   conditions="@") for symbol, venue in venues.items() for n in range(2)]
+    events += [minute("v", 180, symbol="STORED"), sale("a", 0, -10 * 3600, symbol="EAST", venue="XNZE"),
+               {"type": "quote", "source": "a", "symbol": "QUOTED", "timestamp": NOON, "bidPrice": 1, "askPrice": 2}]
+
+    def volume(symbol: str, more: str = "") -> Any:
+        """Returns None for a refusal."""
+        answers = [node.bars(f"symbol={symbol}&length=1d&session=regular{more}", by) for by in WAYS]
+        if all("--calendar" in answer and "bars.calendar" in answer for answer in answers):
+            return None
+        assert answers[0] == answers[1] == answers[2]
+        return sum(row[-1] for row in answers[0])
+
+    with Market("sessions", log__segment_bytes="1MiB") as node:
+        node.load(events)
+        for _ in "the open end", "an index":
+            assert [volume(symbol) for symbol in venues] == [2, None, None, None, None]
+            node.end_segment()
+            node.cli("wait", "--for", "indexed")
+        assert [volume(symbol, "&conditions=cta") for symbol in venues] == [2, None, 2, 2, None]
+        assert volume("STORED") is volume("QUOTED", "&price=mid") is None
+        assert volume("EAST", "&from=2024-03-05&to=2024-03-06&time-zone=UTC") is None
+        assert volume("LISTED", "&from=2024-03-06&to=2024-03-07&time-zone=UTC") == 0
+        assert (volume("ABROAD", "&calendar=us_equities"), volume("BARE", "&calendar=cme")) == (2, 3)
+        for calendar, unlisted in ("cme", 3), ("us_equities", 2):
+            node.set("bars.calendar", calendar)
+            assert (volume("LISTED"), volume("BARE"), volume("BARE", "&calendar=cme")) == (2, unlisted, 3)
+        assert volume("BARE", "&scan-max=1") == 2
+        node.set("bars.calendar", "mars")
+        assert "no calendar 'mars'" in node.bars("symbol=BARE&length=1d&session=regular")
+        assert b"name of a calendar" in node.cli("config", "set", "bars.calendar", "New York", code=None).stderr
 
 
 def test_generated_events_are_not_refused(node: Market) -> None:

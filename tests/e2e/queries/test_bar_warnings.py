@@ -11,7 +11,8 @@ import pytest
 
 from sluice_node import Node, free_port
 
-SENTENCES = {"stored-bars-left-out": b"were left out", "utc-days": b"days of UTC", "day-twice": b"the same day"}
+SENTENCES = {"stored-bars-left-out": b"were left out", "utc-days": b"days of UTC", "day-twice": b"the same day",
+             "no-conditions": b"no sale conditions"}
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -19,6 +20,7 @@ def shared():
     global node, http
     http = f"127.0.0.1:{free_port()}"
     with Node("warnings", http__listen=http, log__segment_bytes="4MiB", dedupe__memory_bytes_max="16MiB") as node:
+        node.set("bars.date", "midnight")
         yield
 
 
@@ -103,6 +105,29 @@ def test_a_stored_bar_after_the_session_does_not_hide_the_closing_auction():
     assert bars("symbol=CLOSE&length=1d&session=regular&conditions=cta") == [(4, 5, 101)]
 
 
+def test_a_table_that_has_no_conditions_to_read_says_so():
+    def sale(minute, price, **more):
+        return f"03-05 15:{minute:02}", {**trade("", price)[1], **more}
+
+    send("A-TAPE", sale(0, 1), sale(1, 2, conditions="I", attributes={"tape": "A"}), source="tape")
+    send("B-BLANK", sale(0, 1), sale(1, 2, attributes={"tape": "A"}), source="tape")
+    send("Y-PLAIN", sale(0, 1), sale(1, 2), source="plain")
+    send("Z-FLAGS", sale(0, 1), sale(1, 2, attributes={"flags": "I", "milliseconds": "5"}), source="flags")
+    send("COIN", sale(0, 1), sale(1, 2, attributes={"maker": "1"}), source="kraken")
+    tape, odd, full = "length=1h&symbol=A-TAPE&symbol=B-BLANK", [(1, 1, 2), (1, 2, 2)], [(1, 2, 2)]
+    assert bars(tape + "&conditions=cta") == odd
+    for symbol in "Y-PLAIN", "Z-FLAGS":
+        assert bars(f"{tape}&symbol={symbol}&conditions=cta", "no-conditions") == odd + full
+    assert bars("length=1h&symbol=Z-FLAGS") == full
+    node.set("bars.conditions", "cta")
+    try:
+        assert bars(tape + "&symbol=COIN&symbol=Y-PLAIN") == odd + full + full
+        assert bars("length=1h&symbol=Z-FLAGS", "no-conditions") == full
+        assert bars("length=1h&symbol=Z-FLAGS&conditions=none") == full
+    finally:
+        node.set("bars.conditions", "")
+
+
 def test_equal_days_of_two_sources_count_once():
     send("TWO", bar("03-04", 4), bar("03-05", 5), source="a")
     send("TWO", bar("03-05", 5), bar("03-06", 6), source="b", zone="Asia/Tokyo")
@@ -111,15 +136,15 @@ def test_equal_days_of_two_sources_count_once():
 
 
 @pytest.mark.parametrize("zone, time", [("America/New_York", ""), ("Asia/Tokyo", ""), ("Australia/Sydney", ""),
-                                        ("America/Chicago", " 08:30")])
+                                        ("America/Chicago", " 08:45")])
 def test_a_day_that_is_stored_in_two_zones_gets_a_warning(zone, time):
     symbol = "2" + zone
     send(symbol, bar("03-06" + time, 6))
     moment, event = bar("03-06" + time, 6)
     send(symbol, (moment, {**event, "id": symbol}), zone=zone)
     assert bars(f"symbol={symbol}&length=1d", "day-twice") == [(6, 6, 100)] * 2
-    if zone in ("Australia/Sydney", "America/Chicago"):  # these times tell no date, so the week is not refused
-        assert bars(f"symbol={symbol}&length=1w", *["utc-days"] * bool(time), "day-twice") == [(6, 6, 200)]
+    if zone == "America/Chicago":  # this time tells no date, so the week is not refused
+        assert bars(f"symbol={symbol}&length=1w", "utc-days", "day-twice") == [(6, 6, 200)]
 
 
 def test_short_days_revisions_venues_and_hours_are_not_a_day_twice():
@@ -140,5 +165,5 @@ def test_without_a_zone_days_are_those_of_utc_with_a_warning():
     day = "&from=2024-01-10T00:00Z&to=2024-01-11T00:00Z&length="
     assert bars(f"symbol=NY{day}1d", "utc-days") == bars(f"symbol=NY{day}1d&time-zone=UTC") == [(9, 10, 2)]
     assert bars(f"symbol=NY{day}1h") == [(9, 9, 1), (10, 10, 1)]
-    assert bars(f"symbol=NY{day}1d&session=regular") == [(10, 10, 1)]
+    assert bars(f"symbol=NY{day}1d&session=regular&calendar=us_equities") == [(10, 10, 1)]
     assert bars(f"symbol=HOURS{day}1d", "utc-days") == [(1, 1, 100)]

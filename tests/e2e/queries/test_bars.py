@@ -148,7 +148,8 @@ def test_stored_bars(node):
          kind="bar")
     expect_equal(bars(node, "KLINE", "30m --vwap"),
                  ["2024-11-05T14:00Z,5,7,4,6,10,0,", "2024-11-05T14:30Z,10,22,9,21,20,5,15.5"], "half hours")
-    expect_equal(bars(node, "KLINE", "1d --session regular"), ["2024-11-05T05:00Z,10,22,9,21,20,5"], "a session")
+    expect_equal(bars(node, "KLINE", "1d --session regular --calendar us_equities"),
+                 ["2024-11-05T05:00Z,10,22,9,21,20,5"], "a session")
     send(node, "DAILY", *[bar("2024-03-%02d 00:00" % day, day, "1d") for day in (8, 10, 11)], kind="bar")
     expect_equal(bars(node, "DAILY", "1w --time-zone America/New_York"),
                  ["2024-03-04T05:00Z,8,12,7,11,20,0", "2024-03-11T04:00Z,11,13,10,12,10,0"], "a day of 23 hours")
@@ -338,6 +339,7 @@ def test_random_histories(seed, piece, monkeypatch):
     moments = [Question({"length": "1d", "to": t.ns + 1}, r.choice([None, 15]))
                for t in r.sample([t for t in ticks if t.cancels or t.corrects], 12)]
     with node:
+        node.set("bars.calendar", "us_equities")  # the symbol TIE has no venue
         load(node, ticks)
         questions = [Question({"length": length}) for length in ("1m", "1d")]
         questions += [any_question(r, ticks) for _ in range(150 if FULL else 70)]

@@ -1,4 +1,5 @@
 """test_query_times.py - how queries read and write times and dates, by the command, with --dir and over HTTP."""
+import contextlib
 import csv
 import json
 import os
@@ -31,6 +32,21 @@ def node():
         yield n
 
 
+@contextlib.contextmanager
+def setting(node, key, value):
+    node.set(key, value)
+    try:
+        yield
+    finally:
+        node.set(key, "")
+
+
+@pytest.fixture
+def midnights(node):
+    with setting(node, "bars.date", "midnight"):
+        yield
+
+
 def send(node, symbol, *events):
     lines = [json.dumps({"source": "s", "symbol": symbol, "id": os.urandom(8).hex(), **event}) for event in events]
     node.cli("send", "--address", "127.0.0.1:%d" % node.port, "--history", "--quiet", "--json", "-",
@@ -57,21 +73,31 @@ def refusal(node, target):
     return json.load(error.value)["error"]
 
 
-def ask(node, query, cut=None, warning=None):
+def words_of(query):
+    return [word for name, value in urllib.parse.parse_qsl(query)
+            for word in ("--bars" if name == "length" else "--" + name, value) if word != "true"]
+
+
+def ask(node, query, cut=None):
     """The rows for the parameters of a URL. The command must give the same ones, from the node and with --dir."""
     answer = json.loads(get(node, ("/bars?" if "length=" in query else "/events?") + query))
-    assert (answer.get("cut"), answer.get("warnings", [])) == (cut, [warning] if warning else [])
-    assert warning is None or answer["warning"] == warning
+    assert (answer.get("cut"), answer.get("warnings", [])) == (cut, [])
     rows = next(iter(answer.values()))
-    words = [word for name, value in urllib.parse.parse_qsl(query)
-             for word in ("--bars" if name == "length" else "--" + name, value) if word != "true"]
     for where in [], ["--dir", node.data, "--config", node.config]:
-        done = node.cli("query", "--json", *words, *where)
+        done = node.cli("query", "--json", *words_of(query), *where)
         assert [json.loads(line) for line in done.stdout.splitlines()] == rows
-        assert (b"further east" in done.stderr) == (warning is not None)
         assert (b"--from cuts" in done.stderr) == (cut in ("from", "both"))
         assert (b"--to cuts" in done.stderr) == (cut in ("to", "both"))
     return rows
+
+
+def expect_two_dates(node, query):
+    """HTTP, the command and --dir must refuse the query, and say how to choose."""
+    sentence = refusal(node, ("/bars?" if "length=" in query else "/events?") + query)
+    assert all(words in sentence for words in ("two possible dates", "--time-zone", "bars.date timestamp"))
+    for where in [], ["--dir", node.data, "--config", node.config]:
+        done = node.cli("query", "--json", *words_of(query), *where, code=1 if where else 4)
+        assert sentence in done.stderr.decode() and b'"close"' not in done.stdout
 
 
 def test_all_times_of_an_answer_have_the_asked_form(node):
@@ -125,7 +151,7 @@ def brief(rows):
 
 
 @pytest.mark.parametrize("zone", ["UTC", "Pacific/Auckland", "Asia/Kolkata", "America/New_York", "Pacific/Honolulu"])
-def test_a_date_gives_the_stored_bars_of_that_date(node, zone):
+def test_a_date_gives_the_stored_bars_of_that_date(node, midnights, zone):
     """The price of 5 March is 305. New York changes its clocks on the 10th."""
     days = [date(2024, 2, 28) + timedelta(n) for n in range(35)]
     send(node, zone, *[bar(local(str(day), zone), day.month * 100 + day.day) for day in days])
@@ -138,29 +164,51 @@ def test_a_date_gives_the_stored_bars_of_that_date(node, zone):
 
 
 @pytest.mark.parametrize("moment, zone, is_ambiguous", [
-    ("2024-01-10 16:00", "America/New_York", True), ("2024-06-12 16:00", "America/New_York", True),
-    ("2024-07-03 13:00", "America/New_York", True), ("2024-11-29 13:00", "America/New_York", True),
-    ("2024-01-10 23:59:59", "America/New_York", False), ("2024-06-12 12:00", "UTC", True),
-    ("2024-01-10 16:30", "Europe/London", False), ("2024-06-12 17:30", "Europe/Berlin", False),
-    ("2024-01-10 10:00", "America/Sao_Paulo", True), ("2024-06-12 10:00", "America/Sao_Paulo", False),
-    ("2024-01-10 00:00", "Europe/Athens", False), ("2024-06-12 00:00", "Europe/Athens", False),
-    ("2024-06-12 00:00", "Europe/London", False), ("2024-06-12 00:00", "Australia/Sydney", False)])
-def test_a_daily_bar_keeps_its_date_at_an_opening_a_close_or_a_midnight(node, moment, zone, is_ambiguous):
+    ("2024-01-10 16:00", "America/New_York", True), ("2024-06-12 09:30", "America/New_York", True),
+    ("2024-01-10 17:00", "America/New_York", True), ("2024-06-12 17:00", "Africa/Johannesburg", True),
+    ("2024-01-10 23:59:59", "America/New_York", False), ("2024-06-12 15:00", "Asia/Tokyo", False),
+    ("2024-01-10 16:30", "Europe/London", False), ("2024-06-12 17:30", "Europe/Berlin", False)])
+def test_a_daily_bar_keeps_its_date_at_an_opening_or_a_close(node, moment, zone, is_ambiguous):
     symbol, times = os.urandom(4).hex(), [datetime.fromisoformat(moment) + timedelta(n) for n in (-1, 0, 1)]
     send(node, symbol, *[bar(local(str(time), zone), n) for n, time in enumerate(times, 1)])
     for what in "", "&length=1d":
-        query = f"symbol={symbol}&from={times[1].date()}&to={times[2].date()}{what}"
-        assert brief(ask(node, query, warning="ambiguous-date" if is_ambiguous else None)) == [(2, 2, 1)]
+        query = f"symbol={symbol}{what}&from={times[1].date()}%s&to={times[2].date()}%s"
+        if is_ambiguous:
+            expect_two_dates(node, query % ("", ""))
+            assert brief(ask(node, query % ("+00:00", "+00:00"))) == [(2, 2, 1)]
+        with setting(node, "bars.date", "timestamp") if is_ambiguous else contextlib.nullcontext():
+            assert brief(ask(node, query % ("", ""))) == [(2, 2, 1)]
 
 
-@pytest.mark.parametrize("zone", ["Europe/Moscow", "Australia/Sydney"])
+@pytest.mark.parametrize("zone", ["Europe/Moscow", "Australia/Sydney", "Australia/Adelaide", "Pacific/Auckland",
+                                  "Asia/Tokyo", "Asia/Tehran", "Pacific/Pago_Pago"])
 def test_the_time_zone_decides_about_an_ambiguous_midnight(node, zone):
-    send(node, zone, *[bar(local("2024-01-%d" % day, zone), day) for day in (10, 11)])
+    symbol = "symbol=at-" + zone
+    send(node, "at-" + zone, *[bar(local("2024-01-%02d" % day, zone), day) for day in (7, 8, 9)])
+    for more in "&from=2024-01-08", "&to=2024-01-08&count=true", "&from=2024-01-08&length=1d", "&length=1w":
+        expect_two_dates(node, symbol + more)
     for what in "", "&length=1d":
-        of = "symbol=" + zone + what
-        for bound in "&from=2024-01-11", "&to=2024-01-11":
-            ask(node, of + bound, warning="ambiguous-date")
-        assert brief(ask(node, of + "&from=2024-01-10&to=2024-01-11&time-zone=" + zone)) == [(10, 10, 1)]
+        assert brief(ask(node, f"{symbol}{what}&from=2024-01-08&to=2024-01-09&time-zone={zone}")) == [(8, 8, 1)]
+    assert brief(ask(node, f"{symbol}&length=1w&time-zone={zone}")) == [(7, 7, 1), (8, 9, 2)]
+
+
+def test_an_ambiguous_date_refuses_only_the_queries_that_need_it(node):
+    send(node, "CLOSES", *[bar(local("2024-01-%d 16:00" % day, "America/New_York"), day) for day in (29, 30, 31)])
+    send(node, "CLOSES", trade("2024-01-31T15:00:00Z", 7))
+    stored = "symbol=CLOSES&type=bar"
+    assert len(ask(node, stored + "&length=1d")) == len(ask(node, stored + "&from=2024-01-29&to=2024-02-03")) == 3
+    assert brief(ask(node, stored + "&length=1w")) == [(29, 31, 3)]
+    for only_trades in "&type=trade", '&where={"price":[7]}':
+        assert [row["price"] for row in ask(node, "symbol=CLOSES&from=2024-01-31" + only_trades)] == [7]
+    for query in stored + "&length=1mo", stored + "&length=1d&fill=true", "symbol=CLOSES&length=1d":
+        expect_two_dates(node, query)
+    with setting(node, "bars.date", "timestamp"):
+        assert brief(ask(node, "symbol=CLOSES&length=1mo")) == [(29, 31, 3)]
+    send(node, "LONDON", bar("2024-01-30T16:30:00Z", 30))  # in Tokyo, that close has the next date
+    for bound in "&from=2024-01-31", "&to=2024-01-31":
+        expect_two_dates(node, "symbol=LONDON&time-zone=Asia/Tokyo" + bound)
+    send(node, "TWICE", bar("2024-01-30T15:00:00Z", 1), bar("2024-01-31T00:00:00Z", 1))
+    assert "two loads" in refusal(node, "/bars?symbol=TWICE&length=1w")
 
 
 def test_a_frozen_pack_of_the_day_before_fails_no_query():
@@ -206,7 +254,7 @@ def test_other_events_keep_their_times_beside_daily_bars(node):
     for day in 4, 5, 6:
         midnight = "2024-03-0%dT00:00:00Z" % day
         send(node, "MIXED", bar(midnight, day), bar(midnight, 10 * day, "1h"), trade(midnight, 100 * day),
-             bar("2024-03-0%dT14:30:00Z" % day, -day))
+             bar("2024-03-0%dT14:45:00Z" % day, -day))
     of = "symbol=MIXED&from=2024-03-05&to=2024-03-06"
     for more, prices in (("", [5, -5, 60, 600]), ("&order=log", [5, -5, 60, 600]), ("&order=newest", [600, 60, -5, 5]),
                          ('&where={"close":[5,6]}', [5]), ("&from=2024-03-05+00:00", [-5, 60, 600]),
@@ -222,7 +270,8 @@ def test_a_long_answer_follows_the_dates_in_all_its_slices(node):
 
 
 def test_a_date_gives_one_whole_bar_of_trades_and_a_time_may_cut_it(node):
-    send(node, "DAYS", *[trade("2024-03-0%dT%s:00:00Z" % (day, hour), day) for day in (5, 6) for hour in ("01", "15")])
+    send(node, "DAYS", *[trade("2024-03-0%dT%s:00:00Z" % (day, hour), day, venue="XNYS")
+                         for day in (5, 6) for hour in ("01", "15")])
     send(node, "JP", *[trade("2024-03-0%dT%s:00Z" % (day, time), day, venue="XTKS")
                        for day in (5, 6) for time in ("00:30", "05:30")])
     day = "&length=1d&from=2024-03-05&to=2024-03-06"
@@ -235,7 +284,7 @@ def test_a_date_gives_one_whole_bar_of_trades_and_a_time_may_cut_it(node):
     assert len(ask(node, "symbol=JP&length=1d&session=regular&to=2024-03-05T03:00Z", "to")) == 1  # in the break
 
 
-def test_daily_bars_are_not_silently_left_out_or_doubled(node):
+def test_daily_bars_are_not_silently_left_out_or_doubled(node, midnights):
     send(node, "EAST", *[bar(local("2024-03-0%d" % day, "Asia/Tokyo"), day) for day in (4, 5)])
     assert brief(ask(node, "symbol=EAST&length=1w&from=2024-03-04T00:00Z", "from")) == [(5, 5, 1)]
     assert brief(ask(node, "symbol=EAST&length=1w&from=2024-03-03T15:00Z&to=2024-03-10T15:00Z")) == [(4, 5, 2)]
@@ -243,7 +292,7 @@ def test_daily_bars_are_not_silently_left_out_or_doubled(node):
     assert "two loads" in refusal(node, "/bars?symbol=EAST&length=1w")
 
 
-def test_months(node):
+def test_months(node, midnights):
     send(node, "MONTH", trade("2023-12-31T23:59:59Z", 1), trade("2024-03-01T01:00:00Z", 2))
     assert [(row["time"], row["volume"]) for row in ask(node, "symbol=MONTH&length=1mo&fill=true&time-zone=-05:00")] \
         == [("2023-12-01T05:00Z", 1), ("2024-01-01T05:00Z", 0), ("2024-02-01T05:00Z", 1)]

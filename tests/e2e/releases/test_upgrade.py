@@ -191,6 +191,8 @@ def test_cluster():
     refuses_finish(three)
     three.start()
     cluster.healthy()
+    for key, value in ("bars.calendar", "cme"), ("bars.date", "midnight"):
+        expect(b"do not know this setting" in one.cli("config", "set", key, value, code=4).stderr, key)
     two.cli("cluster", "upgrade", "finish")
     cluster.together()
     expect(not any("upgrade_unfinished" in problems(m) for m in cluster), "a reminder")

@@ -513,6 +513,8 @@ static void the_list_of_defaults_is_short_and_says_so(void **state)
         "audit.reads",
         "time.zone",
         "bars.conditions",
+        "bars.calendar",
+        "bars.date",
         "envelope.source",
         "envelope.detail_type",
         "envelope.account",
@@ -530,7 +532,7 @@ static void the_list_of_defaults_is_short_and_says_so(void **state)
         assert_string_equal(l->at[i].value, l->at[i].value_default);
     }
     assert_string_equal(l->at[12].value, "16384");
-    assert_string_equal(l->at[42].value, "1000");
+    assert_string_equal(l->at[44].value, "1000");
 }
 
 static void values_are_listed_in_one_form(void **state)

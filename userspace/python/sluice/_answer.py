@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
 QUERY_S, EXPORT_S = 60, 86_400  # the node's default timeouts; the second is for events in Arrow without a limit
 DATE_DOUBTS = {
+    # Only a node of 0.9 sends the first code, during an upgrade.
     "ambiguous-date": "a daily bar was chosen by its timestamp, which may be the next day's midnight further east",
     "unread-date": "archived bars of the hours before a date were not read, and may include daily bars",
 }
@@ -29,6 +30,8 @@ BAR_WARNINGS = {
                             "multiple of their length, or give type='trade'",
     "unchecked": "these bars are unchecked, because an earlier release has summed up some of their trades: they may "
                  "count a trade twice, mix currencies or ignore sale conditions; vwap=True checks every trade",
+    "no-conditions": "the trades of a source have no sale conditions that the table can read, so they have all counted "
+                     "in full; if that is right, give conditions='none', and if not, load them into that field",
     "utc-days": "these bars have the days of UTC, because no time zone is chosen; give time_zone or session, or set "
                 "the cluster's time.zone",
     "day-twice": "one source has two stored bars for the same day, as after two loads with different time zones, so a "

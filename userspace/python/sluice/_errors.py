@@ -129,7 +129,7 @@ class CutWarning(UserWarning):
 
 
 class DateWarning(UserWarning):
-    """A daily bar at an end of the range may be missing, or be that of another date."""
+    """A daily bar at an end of the range may be missing."""
 
 
 class MisfitWarning(UserWarning):

@@ -97,7 +97,7 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
         FLAG_CALL(request, bars_take_calendar, \
                   .takes = "the name of a calendar, like us_equities"), \
         "the calendar of the sessions: us_equities, cme, or one of the\n" \
-        "configuration (default: that of each event's venue)") \
+        "configuration (default: by each event's venue, or bars.calendar)") \
     ROW(BARS, "conditions", "TABLE", FLAG_TEXT(conditions), \
         "count trades by their sale conditions: cta, utp, a file, or none\n" \
         "(default: the cluster's setting bars.conditions)") \

@@ -297,7 +297,9 @@ static const struct settings_family families[] = {
     NUMBER("gaps.wait_ms", gaps_wait_ms, 10, 3600000, 1000),
     FAMILY("audit.reads", reads),
     FAMILY("time.zone", zone),
-    FAMILY("bars.conditions", conditions),
+    FAMILY("bars.conditions", bars),
+    FAMILY("bars.calendar", bars),
+    FAMILY("bars.date", bars),
     FAMILY("table.crashes", crashes),
     ENVELOPE(source),
     ENVELOPE(detail_type),
@@ -379,7 +381,7 @@ static int change(struct settings *s, const char *key, const char *value, char *
         "admit.TYPE, skew.past_ms, skew.future_ms, event.bytes_max, "
         "durability.TYPE, region.unreachable, region.wait_ms, region.stop_after_s, ingest.paused, "
         "risk.PART, retention.LIMIT, log.packs, audit.PART, gaps.PART, time.zone, "
-        "bars.conditions, envelope.MEMBER, source.NETWORK, limit.NAME, "
+        "bars.PART, envelope.MEMBER, source.NETWORK, limit.NAME, "
         "shadow, and shadow. before a key of "
         "class, admit, source or limit",
         key);

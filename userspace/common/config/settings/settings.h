@@ -50,6 +50,8 @@
  *   audit.reads          off | on         the audit trail records reads of events
  *   gaps.wait_ms         10..3600000      1000: numbers that are missing for so long are a gap
  *   time.zone            a zone           not set: times without a zone are refused
+ *   bars.calendar        a calendar       not set: sessions of unlisted venues are refused
+ *   bars.date            midnight | timestamp  not set: a daily bar with two dates is refused
  *   bars.conditions      none | cta | utp  not set: bars of trades with special sale conditions are
  *                                         refused, unless the query chooses
  *   table.crashes        NODE@NS,...      not listed. Adds crashes of the table's writer, and
@@ -84,6 +86,8 @@
 
 #include <stddef.h>
 #include <stdint.h>
+
+#include "config/settings/settings_bars.h"
 
 #define SETTINGS_TYPES               128u
 #define SETTINGS_EVENT_BYTES_DEFAULT 16384u
@@ -159,8 +163,8 @@ struct settings {
     uint8_t known[SETTINGS_TYPES];      /* 1: built in, or named; an unknown type is never taken */
     uint8_t durability[SETTINGS_TYPES]; /* enum settings_durability */
     char name[SETTINGS_TYPES][SETTINGS_NAME_BYTES];
-    uint32_t audit_reads;     /* 1: the audit trail records reads of events */
-    uint32_t bars_conditions; /* enum bars_conditions */
+    uint32_t audit_reads; /* 1: the audit trail records reads of events */
+    struct settings_bars bars;
     struct settings_crashes table_crashes;
     uint64_t skew_past_ms;
     uint64_t skew_future_ms;
@@ -187,7 +191,7 @@ static_assert(sizeof(struct settings_admit) == 12 && sizeof(struct settings_sour
                   sizeof(struct settings_overlay) ==
                       2 * SETTINGS_TYPES + SETTINGS_LIMITS + sizeof(struct settings_policy) &&
                   sizeof(struct settings) ==
-                      SETTINGS_TYPES * (4 + SETTINGS_NAME_BYTES) + 92 + 2 * SETTINGS_VALUE_BYTES +
+                      SETTINGS_TYPES * (4 + SETTINGS_NAME_BYTES) + 124 + 2 * SETTINGS_VALUE_BYTES +
                           sizeof(struct settings_crashes) + sizeof(struct settings_envelope) +
                           sizeof(struct settings_policy) + sizeof(struct settings_overlay),
               "no padding: compared as bytes");
@@ -215,7 +219,7 @@ struct setting_line {
  * and in the shadow. */
 #define SETTINGS_TYPES_SET (5u + SETTINGS_TYPES - SETTINGS_CUSTOM_MIN)
 #define SETTINGS_LINES_MAX                                                                         \
-    ((SETTINGS_TYPES - SETTINGS_CUSTOM_MIN) + 27u + 2u * SETTINGS_TYPES_SET +                      \
+    ((SETTINGS_TYPES - SETTINGS_CUSTOM_MIN) + 29u + 2u * SETTINGS_TYPES_SET +                      \
      2u * (2u * SETTINGS_TYPES_SET + SETTINGS_LIMITS + SETTINGS_SOURCES_MAX))
 
 /* Calls line() for every known key, in the order of the table above, then by type number or

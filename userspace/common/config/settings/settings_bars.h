@@ -1,24 +1,44 @@
 /*
- * settings_bars.h - the setting bars.conditions: the table of sale conditions for queries that name
- * none. It has no default.
+ * settings_bars.h - the settings that answer questions about market data once for all queries:
+ * bars.conditions, bars.calendar and bars.date. None of them has a default.
  *
  * Thread:  any; nothing is allocated.
  */
 #ifndef SLUICE_CONFIG_SETTINGS_SETTINGS_BARS_H
 #define SLUICE_CONFIG_SETTINGS_SETTINGS_BARS_H
 
-#define SETTINGS_CONDITIONS_KEY "bars.conditions"
+#include <stdint.h>
 
-enum bars_conditions {
+#define SETTINGS_CONDITIONS_KEY "bars.conditions"
+#define SETTINGS_CALENDAR_KEY   "bars.calendar"
+#define SETTINGS_DATE_KEY       "bars.date"
+#define SETTINGS_CALENDAR_BYTES 32u
+
+/* The table of sale conditions for queries that name none. */
+enum bars_conditions : uint16_t {
     CONDITIONS_NOT_SET,
     CONDITIONS_NONE,
     CONDITIONS_CTA,
     CONDITIONS_UTP,
 };
 
+/* The date of a daily bar whose timestamp has two readings (query/bars/dates.h). */
+enum bars_date : uint16_t {
+    BARS_DATE_NOT_SET,
+    BARS_DATE_MIDNIGHT,  /* the bar begins at the midnight of its market */
+    BARS_DATE_TIMESTAMP, /* the bar has the date of its timestamp in the query's zone */
+};
+
+struct settings_bars {
+    enum bars_conditions conditions;
+    enum bars_date date;
+    char calendar[SETTINGS_CALENDAR_BYTES]; /* for venues that no calendar lists; "": not set */
+};
+
 /* The setting's value as it is written. */
 const char *settings_conditions_name(enum bars_conditions c);
-/* Takes one line of a node's settings, and ignores those of other keys. */
-void settings_conditions_take(enum bars_conditions *c, const char *key, const char *value);
+/* Takes one line of a node's settings. Returns false, and changes nothing, if the key is another
+ * setting's or the value is not valid. */
+bool settings_bars_take(struct settings_bars *b, const char *key, const char *value);
 
 #endif

@@ -77,10 +77,10 @@ void settings_list_producers(const struct settings *s, const struct settings_fam
                              const struct settings_listing *l);
 
 /* settings_bars.c */
-int settings_set_conditions(struct settings *s, const struct settings_family *f,
-                            const struct settings_change *c);
-void settings_list_conditions(const struct settings *s, const struct settings_family *f,
-                              const struct settings_listing *l);
+int settings_set_bars(struct settings *s, const struct settings_family *f,
+                      const struct settings_change *c);
+void settings_list_bars(const struct settings *s, const struct settings_family *f,
+                        const struct settings_listing *l);
 
 /* settings_crashes.c */
 int settings_set_crashes(struct settings *s, const struct settings_family *f,

@@ -60,7 +60,7 @@ struct known {
     uint64_t index;
     struct withdrawn *list;
     char zone[SETTINGS_VALUE_BYTES];
-    enum bars_conditions conditions;
+    struct settings_bars bars;
     uint64_t begins;
     struct cluster_gaps *gaps;   /* borrowed; NULL: they are not wanted */
     struct cluster_rules *rules; /* the same; only their schemas are complete */
@@ -91,7 +91,7 @@ static void take_query_setting(struct known *at, const sluice_v1_Setting *s)
 {
     if (strcmp(s->key, SETTINGS_ZONE_KEY) == 0)
         snprintf(at->zone, sizeof at->zone, "%.*s", (int)sizeof at->zone - 1, s->value);
-    settings_conditions_take(&at->conditions, s->key, s->value);
+    (void)settings_bars_take(&at->bars, s->key, s->value);
     if (at->names != NULL && (strncmp(s->key, "type.", strlen("type.")) == 0 ||
                               strncmp(s->key, "envelope.", strlen("envelope.")) == 0))
         (void)settings_apply(at->names, s->key, s->value); /* or it had no effect in the cluster */
@@ -304,15 +304,23 @@ int state_dir_zone(const char *log, uint64_t last, struct cluster_zone *ret)
     return 0;
 }
 
-int state_dir_conditions(const char *log, uint64_t last, enum bars_conditions *ret)
+int state_dir_bars(const char *log, uint64_t last, struct settings_bars *ret)
 {
     struct known at = { 0 };
     const int e = follow(&at, log, last, NEED_SETTINGS);
 
     free(at.list);
     if (e == 0)
-        *ret = at.conditions;
+        *ret = at.bars;
     return e;
+}
+
+bool state_dir_is_backup(const char *log)
+{
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof path, "%s/../backup.json", log);
+    return access(path, F_OK) == 0;
 }
 
 int state_dir_names(const char *log, uint64_t last, struct settings *ret)

@@ -35,10 +35,12 @@ int state_dir_gaps(const char *log, uint64_t last, bool with_runs, struct cluste
 /* Finds the cluster's time zone at that record. Returns 0 or a negative errno. In a backup, this
  * reads all records, because its note says nothing about settings. */
 int state_dir_zone(const char *log, uint64_t last, struct cluster_zone *ret);
-/* The same for the setting bars.conditions. */
-int state_dir_conditions(const char *log, uint64_t last, enum bars_conditions *ret);
-/* The same for the names of types and for envelope.*, and no other settings. After an error, ret
- * has those found so far. */
+/* The same for the settings of bars. */
+int state_dir_bars(const char *log, uint64_t last, struct settings_bars *ret);
+/* Is this the log of a backup, in which those two read all records? */
+bool state_dir_is_backup(const char *log);
+/* Finds the names of types and envelope.* at that record, and no other settings. After an error,
+ * ret has those found so far. */
 int state_dir_names(const char *log, uint64_t last, struct settings *ret);
 /* Publishes the schemas at that record (schema/schemas.h), or after an error those found so far.
  * In a backup that has schemas, this reads all records. */

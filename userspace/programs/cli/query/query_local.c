@@ -124,11 +124,11 @@ struct log_end {
     uint64_t last;
 };
 
-static int read_conditions(void *arg, enum bars_conditions *ret)
+static int read_bars_settings(void *arg, struct settings_bars *ret)
 {
     const struct log_end *at = arg;
 
-    return state_dir_conditions(at->log, at->last, ret);
+    return state_dir_bars(at->log, at->last, ret);
 }
 
 static void warn_of_doubt(const struct query_options *o, const struct answer_from *from)
@@ -190,7 +190,8 @@ int query_local(struct query_options *o)
     take_earlier_beginning(o, &from, log, &expiry.first);
     from.expiry = &expiry;
     from.bars_setting =
-        (struct bars_setting){ read_conditions, &(struct log_end){ log, from.last } };
+        (struct bars_setting){ read_bars_settings, &(struct log_end){ log, from.last },
+                               state_dir_is_backup(log) };
     parts_begin(from.parts, expiry.first);
     if (o->request.market == sluice_v1_QueryRequest_Market_BOOK)
         from.gaps = (struct query_gaps){ count_gaps, read_gaps(o, log) };
@@ -215,8 +216,8 @@ int query_local(struct query_options *o)
                    ? incomplete_note("damaged")
                    : rc;
     }
-    if (result.date_doubt != DATE_IS_SURE)
-        fprintf(stderr, "sluice: warning: %s\n", dates_warning(result.date_doubt));
+    if (result.has_unread_dates)
+        fputs("sluice: warning: " DATES_UNREAD_WARNING "\n", stderr);
     end = end_of(&result);
     return query_ended(o, &end, false);
 }

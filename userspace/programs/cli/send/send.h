@@ -17,7 +17,6 @@
  * send_rejects.c  keeps the rows that were left out
  * send_meaning.c  doubts and warnings about input that may not mean what its sender thinks
  * send_hidden.c   finds rows with one symbol and time, which hide each other
- * send_midnight.c warns about daily bars whose dates queries cannot tell
  * send_load*.c    finds and prints what to withdraw; see send_load.h
  * send_guard.c    refuses a second reading of a file, and records loads
  * send_compare.c  compares rows with the cluster
@@ -374,10 +373,6 @@ void send_hidden_begin(struct send_events *e);
 int send_hidden_check(struct send_events *e, const void *event, size_t bytes);
 /* Returns -EINVAL if an earlier row of the run has the event's id and other values, or else 0. */
 int send_id_check(struct send_events *e, const void *event, size_t bytes);
-
-/* --- send_midnight.c --- */
-/* Warns, once a run, if the batch's last event is a daily bar whose date queries cannot tell. */
-void send_midnight_check(const struct send_options *o, const struct send_batch *b);
 
 /* --- send_dry_run.c --- */
 /* Returns the exit code. */

@@ -99,7 +99,6 @@ static bool events_check(struct send_events *e, struct send_batch *batch, uint64
         if (rc == -EINVAL && e->capture != NULL && i >= EVENTS_SHOWN) /* it stops no load */
             continue;
         *events += rc > 0;
-        send_midnight_check(o, batch);
         if (rc > 0 && i < EVENTS_SHOWN)
             event_print(e, batch);
         else if (rc < 0 && rc != -ECANCELED)

@@ -131,7 +131,6 @@ static void event_count(struct send_run *r)
     send_compare_cover(r);
     if (!is_skipped(r, r->ordinal++)) {
         r->made++;
-        send_midnight_check(r->options, r->batch);
         if (r->rejects)
             send_rows_add(r->batch, &r->events);
         return;

@@ -472,16 +472,15 @@ static void on_unwatch(void *arg, struct wake *w)
     cluster_unwatch(((struct pipeline *)arg)->cluster, w);
 }
 
-static int take_conditions(void *conditions, const sluice_v1_SettingEntry *e)
+static int take_bars_setting(void *bars, const sluice_v1_SettingEntry *e)
 {
-    settings_conditions_take(conditions, e->key, e->value);
+    (void)settings_bars_take(bars, e->key, e->value);
     return 0;
 }
 
-static int read_conditions(void *p, enum bars_conditions *ret)
+static int read_bars_settings(void *p, struct settings_bars *ret)
 {
-    *ret = CONDITIONS_NOT_SET;
-    return pipeline_list_settings(p, false, take_conditions, ret);
+    return pipeline_list_settings(p, false, take_bars_setting, ret);
 }
 
 static int on_config(void *arg, bool json, FILE *f)
@@ -517,7 +516,7 @@ void pipeline_admin_source(struct pipeline *p, struct committed *committed,
         .expects_other_types = pipeline_expects_other_types,
         .lag_ns = on_lag,
         .gaps = { pipeline_gaps_count, p },
-        .bars_setting = { read_conditions, p },
+        .bars_setting = { read_bars_settings, p },
         .watch = on_watch,
         .unwatch = on_unwatch,
         .settings = pipeline_list_settings,

@@ -305,11 +305,13 @@ static int take_withdrawal(struct asking *a, char error[ANSWER_ERROR_BYTES])
 /* --- answers ---------------------------------------------------------------------------------- */
 
 /* Returns 0, 1 if the query's time is over, or an error. */
-static int find_dates(struct asking *a)
+static int find_dates(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
+    struct choices choices = { .setting = a->from->bars_setting, .error = error };
+
     a->dates = a->from->dates ?: &a->own_dates;
     return dates_find(a->dates, a->from->parts, &a->query, a->request->from_date,
-                      a->request->to_date, a->result)
+                      a->request->to_date, &choices, a->result)
                ?: a->result->late;
 }
 
@@ -326,7 +328,7 @@ static int give_count(const struct asking *a, const struct query_count *count)
     return sink->count(sink->arg, &m);
 }
 
-static int give_counts(struct asking *a)
+static int give_counts(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
     static const enum query_group groups[] = {
         [sluice_v1_QueryRequest_What_COUNT] = GROUP_NONE,
@@ -339,7 +341,7 @@ static int give_counts(struct asking *a)
     const enum query_group group = groups[a->request->what];
     struct query_count *counts = NULL, none = { 0 };
     size_t n = 0;
-    int e = find_dates(a)
+    int e = find_dates(a, error)
                 ?: dates_count(a->dates, a->from->parts, &a->query, group, &counts, &n, a->result);
 
     if (e == 0 && !a->request->as_sent)
@@ -396,7 +398,7 @@ static struct query_reader reader_of(struct asking *a)
                                   .scans = a->from->scans };
 }
 
-static int give_events(struct asking *a)
+static int give_events(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
     const sluice_v1_QueryRequest *r = a->request;
     struct query_reader to = reader_of(a);
@@ -405,7 +407,7 @@ static int give_events(struct asking *a)
     if (r->market != sluice_v1_QueryRequest_Market_NO_MARKET)
         return market_give(a->from->market ?: &a->market, a->from->parts, &a->query, r, &to,
                            a->result);
-    if ((e = find_dates(a)) != 0)
+    if ((e = find_dates(a, error)) != 0)
         return e;
     dates_apply(a->dates, &a->query);
     if (r->log_order)
@@ -423,12 +425,12 @@ static int give(struct asking *a, char error[ANSWER_ERROR_BYTES])
 
     switch (r->what) {
     case sluice_v1_QueryRequest_What_EVENTS:
-        return give_events(a);
+        return give_events(a, error);
     case sluice_v1_QueryRequest_What_BARS:
     case sluice_v1_QueryRequest_What_BARS_WITH_OPTIONS:
         return give_bars(a, error);
     default:
-        return rows_are_counts(r) ? give_counts(a) : -EOPNOTSUPP;
+        return rows_are_counts(r) ? give_counts(a, error) : -EOPNOTSUPP;
     }
 }
 
@@ -534,7 +536,7 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
     if (e == PATTERN_OUTDATED)
         e = refuse(error, -EINVAL, PATTERN_OUTDATED_TEXT);
     if (a->dates != NULL)
-        ret->date_doubt = a->dates->doubt;
+        ret->has_unread_dates = a->dates->has_unread;
     ret->has_misfits |= a->matcher.has_misfits;
     ret->needs_lost_pack = e == -EREMOTEIO && tiers_error_is_of_hole();
     if (e >= 0 && a->hole != NULL) {

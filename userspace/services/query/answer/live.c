@@ -174,7 +174,7 @@ static void account(struct live_query *q, const struct query_result *done, uint6
     q->end.bar_warnings = done->bar_warnings;
     q->end.checks_bars = true;
     q->end.knows_as_sent = true;
-    q->date_doubt = done->date_doubt;
+    q->has_unread_dates = done->has_unread_dates;
     query_take_range(r, done);
     if (done->last.index != 0) {
         r->after_epoch = done->last.epoch;

@@ -58,9 +58,9 @@ struct live_query {
     struct dates dates;
     struct standing standing;
     struct scans *scans;
-    enum date_doubt date_doubt; /* the caller has to tell it */
-    uint64_t lag_ms;            /* of the node, before the first slice; UINT64_MAX: not known */
-    bool is_behind;             /* `result` is the refusal of a stale node */
+    bool has_unread_dates; /* the caller has to tell it */
+    uint64_t lag_ms;       /* of the node, before the first slice; UINT64_MAX: not known */
+    bool is_behind;        /* `result` is the refusal of a stale node */
     bool has_begun;
     bool is_unconfirmed;            /* it lacks inherited records: the caller has to say so */
     bool more;                      /* another slice has to follow */

@@ -38,13 +38,17 @@ const struct bar_warning_text bar_warning_texts[BAR_WARNINGS] = {
                                       "summed up some of their trades: they may count a trade "
                                       "twice, mix currencies or ignore sale conditions; --vwap "
                                       "reads and checks every trade" },
+    [BARS_NO_CONDITIONS] = { "no-conditions",
+                             "the trades of a source have no sale conditions that the table can "
+                             "read, so they have all counted in full; if that is right, give "
+                             "--conditions none, and if not, load them into the field conditions" },
 };
 
 struct bars {
     struct making making;
     sluice_v1_QueryRequest request;
     struct zone *zone;
-    struct calendar_set built_in;
+    struct calendar_set built_in, cme;
     uint64_t from_ns, to_ns; /* of the first call's query */
     /* Those of the current call: */
     const struct query *query;
@@ -64,31 +68,46 @@ struct bars {
 
 /* --- rules ------------------------------------------------------------------------------------ */
 
+static int find_calendar(struct bars *a, const char *name, const struct calendar **ret)
+{
+    struct making *m = &a->making;
+
+    /* The configuration's own calendar of that name comes first. */
+    for (uint32_t i = 0; i < m->calendars->n; i++) {
+        if (strcmp(m->calendars->calendar[i]->name, name) == 0) {
+            *ret = m->calendars->calendar[i];
+            return 0;
+        }
+    }
+    if (strcmp(name, CALENDAR_CME) != 0)
+        return REFUSE(m, "the configuration has no calendar '%s'; us_equities and cme are built in",
+                      name);
+    const int e = calendar_set_init_cme(&a->cme);
+
+    if (e < 0)
+        return e == -ENOMEM ? e : REFUSE(m, CALENDAR_NO_ZONE);
+    *ret = a->cme.calendar[0];
+    return 0;
+}
+
 static int take_calendars(struct bars *a, const struct calendar_set *set)
 {
     struct making *m = &a->making;
-    const char *name = a->request.bar_calendar;
+    const char *const unlisted = m->choices.chosen.calendar;
     int e = set == NULL ? calendar_set_init(&a->built_in) : 0;
 
     if (e < 0)
         return e == -ENOMEM ? e : REFUSE(m, CALENDAR_NO_ZONE);
     m->calendars = set = set ?: &a->built_in;
-    for (uint32_t i = 0; i < set->n; i++)
-        if (name[0] != '\0' ? strcmp(set->calendar[i]->name, name) == 0 : set->n == 1)
-            m->calendar = set->calendar[i];
-    /* The configuration's own calendar of that name comes first. */
-    if (m->calendar == NULL && strcmp(name, CALENDAR_CME) == 0) {
-        calendar_set_fini(&a->built_in);
-        e = calendar_set_init_cme(&a->built_in);
-        if (e < 0)
-            return e == -ENOMEM ? e : REFUSE(m, CALENDAR_NO_ZONE);
-        m->calendars = &a->built_in;
-        m->calendar = a->built_in.calendar[0];
-    }
-    if (name[0] != '\0' && m->calendar == NULL)
-        return REFUSE(m, "the configuration has no calendar '%s'; us_equities and cme are built in",
-                      name);
-    return 0;
+    if (a->request.bar_calendar[0] != '\0')
+        return find_calendar(a, a->request.bar_calendar, &m->calendar);
+    e = m->periods.sessions != 0 ? choices_read(&m->choices) : 0;
+    if (e == 0 && m->periods.sessions != 0 && unlisted[0] != '\0')
+        e = find_calendar(a, unlisted, &m->unlisted);
+    /* If all venues have the same calendar, the query need not read them. */
+    if (set->n == 1 && (m->periods.sessions == 0 || m->unlisted == set->calendar[0]))
+        m->calendar = set->calendar[0];
+    return e;
 }
 
 /* Lets the query cover the range of each calendar that its events may have. */
@@ -196,7 +215,8 @@ static int take_rules(struct bars *a)
 static int take_table(struct bars *a)
 {
     assert(a->request.bar_conditions[0] == '\0');
-    strcpy(a->request.bar_conditions, settings_conditions_name(a->making.chosen));
+    strcpy(a->request.bar_conditions,
+           settings_conditions_name(a->making.choices.chosen.conditions));
     return take_rules(a);
 }
 
@@ -235,6 +255,8 @@ static int make(struct making *m)
         e = ticks_add(m);
     if (e == 0 && (of_stored || of_both))
         e = stored_add(m);
+    if (e == 0 && !of_stored)
+        e = venues_check_eve(m);
     return e ?: bar_set_end(&m->set, &m->symbols);
 }
 
@@ -348,7 +370,7 @@ static int look_ahead(struct bars *a)
         e = pieces_next(p, whole(a), m->set.ordered);
         if (e == 0 && (checks_cuts || pieces_needs_check(p, m))) {
             has_first = false;
-            e = make_piece(a) ?: rehearse(a, &g);
+            e = make_piece(a) ?: unread_warn(m) ?: rehearse(a, &g);
         } else if (e == 0) {
             giving_presume_cuts(m, p->piece.outlook.from_ns, p->piece.outlook.to_ns);
             p->piece.to_ns = 0; /* the symbol's later windows need no check either */
@@ -373,10 +395,13 @@ static int begin(struct bars *a)
     a->giving = (struct giving){ .making = m, .now_ns = clock_unix_ns() };
     m->request = &a->request;
     m->names_symbols = a->query->symbols > 0;
+    m->names_tape = conditions_is_shipped(a->request.bar_conditions);
+    m->names_table = a->request.bar_conditions[0] != '\0' &&
+                     strcmp(a->request.bar_conditions, CONDITIONS_NO_TABLE) != 0;
     e = take_rules(a);
     if (e == -ERESTART)
         e = take_table(a);
-    e = e ?: pieces_begin(&a->pieces, whole(a)) ?: make_piece(a) ?: look_ahead(a);
+    e = e ?: pieces_begin(&a->pieces, whole(a)) ?: make_piece(a) ?: unread_warn(m) ?: look_ahead(a);
     if (e == 0)
         take_piece(a, &a->giving);
     a->events = m->result->events;
@@ -408,7 +433,7 @@ static struct query_result notes_of(const struct query_result *r)
                                   .bars_from_ns = r->bars_from_ns,
                                   .bars_to_ns = r->bars_to_ns,
                                   .bar_warnings = r->bar_warnings,
-                                  .date_doubt = r->date_doubt };
+                                  .has_unread_dates = r->has_unread_dates };
 }
 
 /* Gives more bars. The headers of an HTTP response are gone by now, so a new note is an error. It
@@ -420,7 +445,8 @@ static int go_on(struct bars *a)
 
     if (e < 0 ||
         (now->from_cuts_bar == before->from_cuts_bar && now->to_cuts_bar == before->to_cuts_bar &&
-         now->bar_warnings == before->bar_warnings && now->date_doubt == before->date_doubt))
+         now->bar_warnings == before->bar_warnings &&
+         now->has_unread_dates == before->has_unread_dates))
         return e;
     return text_fail(a->making.error, BARS_ERROR_BYTES, -EAGAIN,
                      "these bars need a warning that was not known at their beginning: ask again");
@@ -433,6 +459,7 @@ void bars_free(struct bars *a)
     making_fini(&a->making);
     pieces_fini(&a->pieces);
     calendar_set_fini(&a->built_in);
+    calendar_set_fini(&a->cme);
     zone_close(a->zone);
     free(a);
 }
@@ -452,7 +479,8 @@ int bars_answer(struct parts *p, const struct query *q, const struct bars_wanted
     a->wanted = wanted;
     a->events = 0;
     a->making.parts = p;
-    a->making.setting = wanted->setting;
+    a->making.choices.setting = wanted->setting;
+    a->making.choices.error = error;
     a->making.result = ret;
     a->making.error = error;
     e = has_begun ? go_on(a) : begin(a) ?: give_all(a);

@@ -8,21 +8,15 @@
 #ifndef SLUICE_STORE_BARS_BARS_H
 #define SLUICE_STORE_BARS_BARS_H
 
-#include "config/settings/settings_bars.h"
 #include "event/bar_out.h"
 #include "proto/admin.pb.h"
+#include "query/bars/choices.h"
 #include "query/engine/query.h"
 
-#define BARS_ERROR_BYTES 512u
+#define BARS_ERROR_BYTES CHOICES_ERROR_BYTES
 
 struct bars;
 struct calendar_set;
-
-/* Finds the setting bars.conditions, which can take long. Returns 0 or a negative errno. */
-struct bars_setting {
-    int (*read)(void *arg, enum bars_conditions *ret); /* NULL: it is not set */
-    void *arg;
-};
 
 struct bars_wanted {
     const sluice_v1_QueryRequest *request; /* its options of bars, its types and its limit */

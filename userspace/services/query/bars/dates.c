@@ -12,71 +12,128 @@
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/protobuf/wire.h"
+#include "base/text.h"
+#include "base/text_fault.h"
 #include "proto/event.pb.h"
 #include "query/bars/making.h"
-#include "query/bars/midnights.h"
+#include "query/index/format/fields.h"
 
 #define QUARTER_NS (900 * NS_PER_S) /* the offsets of all zones are multiples of this */
 #define DAY_NS     (DAY_S * NS_PER_S)
 
-static bool has_whole_days(uint64_t length_ns) { return length_ns > 0 && length_ns % DAY_NS == 0; }
+#define HOUR_S 3600
 
-uint32_t dates_of_bar(uint64_t ns, uint64_t length_ns, int64_t offset_s)
+/* Only a bar of whole days at a full quarter of an hour can begin at a midnight. */
+static bool may_have_date(uint64_t ns, uint64_t length_ns)
+{
+    return length_ns > 0 && length_ns % DAY_NS == 0 && ns % QUARTER_NS == 0;
+}
+
+/* Has the next day begun somewhere at this time? */
+static bool is_late(int64_t s) { return s % DAY_S >= DAY_S - DATES_EAST_S_MAX; }
+
+/* Does the next day begin in some zone at this time? The offsets are listed here and not read from
+ * the tz database, so that all nodes read a bar alike. */
+static bool is_eastern_midnight(int64_t s)
+{
+    static const int odd_offsets_hhmm[] = { 330, 430, 530, 545, 630, 845, 930, 1030, 1245, 1345 };
+    const int64_t offset_s = DAY_S - s % DAY_S;
+
+    for (size_t i = 0; i < sizeof odd_offsets_hhmm / sizeof *odd_offsets_hhmm; i++)
+        if (offset_s == odd_offsets_hhmm[i] / 100 * HOUR_S + odd_offsets_hhmm[i] % 100 * 60)
+            return true;
+    return is_late(s) && offset_s % HOUR_S == 0;
+}
+
+bool dates_are_ambiguous(uint64_t ns, uint64_t length_ns, int64_t offset_s)
 {
     const int64_t s = (int64_t)(ns / NS_PER_S);
 
-    if (!has_whole_days(length_ns) || ns % QUARTER_NS != 0)
+    return may_have_date(ns, length_ns) && (s + offset_s) % DAY_S != 0 && is_eastern_midnight(s);
+}
+
+uint32_t dates_of_bar(uint64_t ns, uint64_t length_ns, int64_t offset_s, enum bars_date chosen)
+{
+    const int64_t s = (int64_t)(ns / NS_PER_S);
+
+    if (!may_have_date(ns, length_ns))
         return 0;
     if ((s + offset_s) % DAY_S == 0)
         return (uint32_t)((s + offset_s) / DAY_S);
-    if (s % DAY_S < DAY_S - MIDNIGHTS_EAST_S_MAX) /* a midnight in the west, or a day in the east */
+    if (!is_late(s)) /* a midnight in the west, or a day in the east */
         return (uint32_t)(s / DAY_S);
-    return midnights_at(s) == MIDNIGHT_CLEAR ? (uint32_t)(s / DAY_S + 1) : 0;
+    if (chosen == BARS_DATE_NOT_SET || !is_eastern_midnight(s))
+        return 0;
+    if (chosen == BARS_DATE_TIMESTAMP)
+        return (uint32_t)((s + offset_s) / DAY_S);
+    /* 10:00 is midnight on both sides of the date line, and counts as that of Hawaii. */
+    return (uint32_t)((s + DATES_EAST_S_MAX - 1) / DAY_S);
 }
 
-static bool is_before(uint64_t ns, uint64_t length_ns, uint64_t bound_ns, uint32_t bound_date)
+/* The offset of the zone in which a bound was written as a date. */
+static int64_t offset_of(uint64_t bound_ns, uint32_t bound_date)
 {
-    const int64_t offset_s = (int64_t)bound_date * DAY_S - (int64_t)(bound_ns / NS_PER_S);
-
-    return ns < bound_ns && (bound_date == 0 || dates_of_bar(ns, length_ns, offset_s) < bound_date);
+    return (int64_t)bound_date * DAY_S - (int64_t)(bound_ns / NS_PER_S);
 }
 
-bool dates_include(const struct dated_range *r, uint64_t ns, uint64_t length_ns)
+static bool is_before(uint64_t ns, uint64_t length_ns, uint64_t bound_ns, uint32_t bound_date,
+                      enum bars_date chosen)
 {
-    return !is_before(ns, length_ns, r->from_ns, r->from_date) &&
-           is_before(ns, length_ns, r->to_ns, r->to_date);
+    return ns < bound_ns &&
+           (bound_date == 0 ||
+            dates_of_bar(ns, length_ns, offset_of(bound_ns, bound_date), chosen) < bound_date);
 }
 
-bool dates_are_ambiguous(const struct dated_range *r, uint64_t ns, uint64_t length_ns)
+bool dates_include(const struct dated_range *r, uint64_t ns, uint64_t length_ns,
+                   enum bars_date chosen)
 {
-    const uint64_t next_date = ns / DAY_NS + 1;
-
-    return ((next_date == r->from_date && ns < r->from_ns) ||
-            (next_date == r->to_date && ns < r->to_ns)) &&
-           has_whole_days(length_ns) && ns % QUARTER_NS == 0 &&
-           midnights_at((int64_t)(ns / NS_PER_S)) == MIDNIGHT_AMBIGUOUS;
+    return !is_before(ns, length_ns, r->from_ns, r->from_date, chosen) &&
+           is_before(ns, length_ns, r->to_ns, r->to_date, chosen);
 }
 
-const char *dates_warning(enum date_doubt doubt)
+/* Do the readings of a bar's time put it on different sides of a bound? In an eastern zone, that
+ * also holds for the time of a western close that is no midnight anywhere. */
+static bool straddles(uint64_t ns, uint64_t length_ns, uint64_t bound_ns, uint32_t bound_date)
 {
-    switch (doubt) {
-    case DATE_IS_AMBIGUOUS:
-        return "a daily bar was chosen by its timestamp, which may be the next day's midnight "
-               "further east; if it is, give that --time-zone, and if not, add 00:00 to the dates";
-    case DATE_IS_UNREAD:
-        return "archived bars of the hours before a date were not read; if they include daily "
-               "bars, give the --time-zone of those, and if not, add 00:00 to the dates";
-    default:
-        return "";
-    }
+    return ns / DAY_NS + 1 == bound_date &&
+           (dates_are_ambiguous(ns, length_ns, offset_of(bound_ns, bound_date)) ||
+            (ns > bound_ns && may_have_date(ns, length_ns)));
+}
+
+static bool straddles_range(const struct dated_range *r, uint64_t ns, uint64_t length_ns)
+{
+    return straddles(ns, length_ns, r->from_ns, r->from_date) ||
+           straddles(ns, length_ns, r->to_ns, r->to_date);
+}
+
+int dates_refuse(const struct event_out *bar, bool is_at_bound, char error[CHOICES_ERROR_BYTES])
+{
+    char time[TEXT_TIME_BYTES_MAX];
+    struct index_fields f;
+
+    index_fields_read(&f, bar->event, bar->event_bytes);
+    text_time_put(time, bar->time_ns);
+    return text_refuse(
+        error, CHOICES_ERROR_BYTES,
+        "the stored bar of %.*s at %.16sZ has two possible dates: if it begins at its market's "
+        "midnight, give that market's --time-zone, or choose once with `sluice config "
+        "set " SETTINGS_DATE_KEY " midnight`; if it has the time of an opening or a close, %s"
+        "choose `" SETTINGS_DATE_KEY " timestamp`",
+        (int)f.symbol_bytes, f.symbol, time, is_at_bound ? "add 00:00 to the dates, or " : "");
 }
 
 /* The earliest timestamp of an event that is not before this bound. */
 static uint64_t earliest_ns(uint64_t bound_ns, uint32_t date)
 {
-    const int64_t s = (int64_t)date * DAY_S - MIDNIGHTS_EAST_S_MAX;
+    const int64_t s = (int64_t)date * DAY_S - DATES_EAST_S_MAX;
 
     return date != 0 && (uint64_t)s < bound_ns / NS_PER_S ? (uint64_t)s * NS_PER_S : bound_ns;
+}
+
+/* The end of the times that may belong to the date before this bound. */
+static uint64_t latest_ns(uint64_t bound_ns, uint32_t date)
+{
+    return date <= UINT64_MAX / DAY_NS ? MAX(bound_ns, date * DAY_NS) : bound_ns;
 }
 
 /* --- queries ---------------------------------------------------------------------------------- */
@@ -112,24 +169,43 @@ static uint64_t length_of(const struct event_out *event)
 
 static bool date_moves(const struct dates *d, uint64_t ns, uint64_t length_ns)
 {
-    return dates_include(&d->range, ns, length_ns) != dates_include(&d->range, ns, 0);
+    return dates_include(&d->range, ns, length_ns, d->chosen) !=
+           dates_include(&d->range, ns, 0, d->chosen);
 }
 
-/* Would a daily bar at this time be moved, or need a warning? */
+/* Would a daily bar at this time be moved, or be ambiguous? */
 static bool time_matters(const struct dates *d, uint64_t ns)
 {
-    return date_moves(d, ns, DAY_NS) || dates_are_ambiguous(&d->range, ns, DAY_NS);
+    return date_moves(d, ns, DAY_NS) || straddles_range(&d->range, ns, DAY_NS);
 }
 
-/* Does its date decide otherwise about this bar than its timestamp? Notes if that is ambiguous. */
+struct search {
+    struct dates *dates;
+    struct parts *parts;
+    const struct query *query;
+    struct choices *choices;
+};
+
+/* Does its date decide otherwise about this bar than its timestamp? It refuses a wanted bar for
+ * which that is unknown. */
 static int is_moved(void *arg, const struct event_out *event)
 {
-    struct dates *d = arg;
+    const struct search *s = arg;
+    struct dates *d = s->dates;
     const uint64_t length_ns = length_of(event);
 
-    if (dates_are_ambiguous(&d->range, event->time_ns, length_ns))
-        d->doubt = DATE_IS_AMBIGUOUS;
-    return date_moves(d, event->time_ns, length_ns);
+    if (!straddles_range(&d->range, event->time_ns, length_ns))
+        return date_moves(d, event->time_ns, length_ns);
+    int e = s->query->match != NULL ? s->query->match(s->query->match_arg, event) : 1;
+
+    if (e <= 0)
+        return e;
+    e = choices_read(s->choices);
+    if (e < 0)
+        return e;
+    d->chosen = s->choices->chosen.date;
+    return d->chosen == BARS_DATE_NOT_SET ? dates_refuse(event, true, s->choices->error)
+                                          : date_moves(d, event->time_ns, length_ns);
 }
 
 /* Whether a segment has bars of the query's symbols whose date may lie in its range. A summary does
@@ -187,7 +263,7 @@ static bool skips_segment(void *arg, struct run *r, struct part *part)
     if (e == 0 && !survey.has_bars)
         return true;
     if (part->segment.tier == SEALED_COLD && (!survey.has_lone_bars || part_hole(part) != NULL)) {
-        d->doubt = DATE_IS_UNREAD;
+        d->has_unread = true;
         return true;
     }
     d->needed_first = part->first;
@@ -207,9 +283,11 @@ static int on_moved(void *arg, const struct event_out *event)
 
 /* Finds the moved bars in a span. The indexes tell which minutes have any bars, and only the bars
  * at possible midnights are read. Returns 0, 1 if the time is over, or an error. */
-static int find_moved(struct dates *d, struct parts *p, struct query q, struct dates_span within,
-                      struct dates_span *ret)
+static int find_moved(struct search *s, struct dates_span within, struct dates_span *ret)
 {
+    struct dates *d = s->dates;
+    struct parts *p = s->parts;
+    struct query q = *s->query;
     struct query_count *minutes = NULL;
     struct query_result result = { 0 };
     size_t n = 0;
@@ -229,7 +307,7 @@ static int find_moved(struct dates *d, struct parts *p, struct query q, struct d
         return 0;
     e = query_counts(p, &q, GROUP_MINUTE, &minutes, &n, &result);
     q.match = is_moved;
-    q.match_arg = d;
+    q.match_arg = s;
     for (size_t i = 0; e == 0 && !result.late && i < n; i++) {
         q.from_ns = minutes[i].minute * INDEX_MINUTE_NS;
         q.to_ns = q.from_ns + 1;
@@ -238,7 +316,7 @@ static int find_moved(struct dates *d, struct parts *p, struct query q, struct d
     }
     free(minutes);
     if (e == -EREMOTEIO || e == -ENOKEY) { /* the rest of the answer may not need that pack */
-        d->doubt = DATE_IS_UNREAD;
+        d->has_unread = true;
         *ret = (struct dates_span){ 0 };
         return 0;
     }
@@ -246,11 +324,13 @@ static int find_moved(struct dates *d, struct parts *p, struct query q, struct d
 }
 
 int dates_find(struct dates *d, struct parts *p, const struct query *q, uint32_t from_date,
-               uint32_t to_date, struct query_result *ret)
+               uint32_t to_date, struct choices *choices, struct query_result *ret)
 {
-    const struct dates_span before_from = { earliest_ns(q->from_ns, from_date), q->from_ns };
-    const struct dates_span before_to = { MAX(earliest_ns(q->to_ns, to_date), q->from_ns),
-                                          q->to_ns };
+    const struct dates_span at_from = { earliest_ns(q->from_ns, from_date),
+                                        MIN(latest_ns(q->from_ns, from_date), q->to_ns) };
+    const struct dates_span at_to = { MAX(earliest_ns(q->to_ns, to_date), q->from_ns),
+                                      latest_ns(q->to_ns, to_date) };
+    struct search s = { d, p, q, choices };
     const bool wants_bars =
         q->types == 0 || memchr(q->type, sluice_v1_EventType_BAR, q->types) != NULL;
     int e;
@@ -258,8 +338,7 @@ int dates_find(struct dates *d, struct parts *p, const struct query *q, uint32_t
     if (d->is_known || !wants_bars || (from_date == 0 && to_date == 0))
         return 0;
     *d = (struct dates){ .range = { q->from_ns, q->to_ns, from_date, to_date } };
-    e = find_moved(d, p, *q, before_from, &d->added)
-            ?: find_moved(d, p, *q, before_to, &d->removed);
+    e = find_moved(&s, at_from, &d->added) ?: find_moved(&s, at_to, &d->removed);
     d->is_known = e == 0;
     ret->late = e == 1;
     return MIN(e, 0);
@@ -273,9 +352,9 @@ static bool moves_bars(const struct dates *d)
 static int matches(void *arg, const struct event_out *event)
 {
     const struct dates *d = arg;
-    const bool may_have_date = event->time_ns % QUARTER_NS == 0;
+    const bool is_quarter = event->time_ns % QUARTER_NS == 0;
 
-    if (!dates_include(&d->range, event->time_ns, may_have_date ? length_of(event) : 0))
+    if (!dates_include(&d->range, event->time_ns, is_quarter ? length_of(event) : 0, d->chosen))
         return 0;
     return d->match != NULL ? d->match(d->match_arg, event) : 1;
 }

@@ -11,6 +11,7 @@
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 #include "base/text_fault.h"
+#include "net/trades/trade_exchanges.h"
 #include "proto/event.pb.h"
 #include "query/index/format/fields.h"
 
@@ -34,6 +35,7 @@ void making_fini(struct making *m)
     making_clear(m);
     bar_set_fini(&m->set);
     names_fini(&m->names);
+    free(m->facts);
     free(m->stale);
     free(m->stored);
 }
@@ -59,10 +61,30 @@ static void read_fields(struct detail *ret, struct wire w)
     }
 }
 
+/* Adds the facts of the names that are new. */
+static int know_names(struct making *m)
+{
+    if (!ALLOC_GROW(m->facts, m->facts_room, m->names.n))
+        return -ENOMEM;
+    for (; m->facts_n < m->names.n; m->facts_n++) {
+        const char *venue = trade_source_venue(m->names.at[m->facts_n].text);
+
+        m->facts[m->facts_n] = (struct name_facts){ .is_exchange = *venue != '\0' };
+    }
+    return 0;
+}
+
+int64_t making_name(struct making *m, uint32_t *hint, const void *text, size_t bytes)
+{
+    const int64_t number = names_get_hinted(&m->names, hint, 0, text, bytes);
+
+    return number < m->facts_n ? number : know_names(m) ?: number;
+}
+
 int making_names(struct making *m, const void *source, size_t source_bytes, const void *symbol,
                  size_t symbol_bytes, struct detail *ret)
 {
-    const int64_t of_source = names_get_hinted(&m->names, &m->source_hint, 0, source, source_bytes);
+    const int64_t of_source = making_name(m, &m->source_hint, source, source_bytes);
     const int64_t of_symbol =
         names_get_hinted(&m->symbols, &m->symbol_hint, 0, symbol, symbol_bytes);
 
@@ -114,22 +136,6 @@ bool making_trade(const struct making *m, const struct detail *d, struct trade *
     return true;
 }
 
-int making_venue(struct making *m, const struct detail *d, uint32_t field, uint32_t *ret,
-                 const struct calendar **ret_calendar)
-{
-    const char *text = (const char *)d->text[field] ?: "";
-    const size_t bytes = detail_bytes(d, field);
-    int64_t number = 0;
-
-    *ret_calendar = m->calendar;
-    if (m->calendars != NULL)
-        number = names_get_hinted(&m->names, &m->venue_hint, 0, text, bytes);
-    if (m->calendars != NULL && m->calendar == NULL)
-        *ret_calendar = m->calendars->calendar[calendar_of_venue(m->calendars, text, bytes)];
-    *ret = (uint32_t)number;
-    return number < 0 ? -ENOMEM : 0;
-}
-
 struct dated_range making_range(const struct making *m, const struct calendar *c)
 {
     struct dated_range r = m->asked;
@@ -144,9 +150,11 @@ struct dated_range making_range(const struct making *m, const struct calendar *c
 struct period making_days(const struct making *m, uint64_t ns)
 {
     struct period all = { .from_ns = ns, .until_ns = ns };
+    const uint32_t n = m->calendar != NULL ? 1 : m->calendars->n + (m->unlisted != NULL);
 
-    for (uint32_t i = 0; i < (m->calendar != NULL ? 1 : m->calendars->n); i++) {
-        const struct period day = periods_day(m->calendar ?: m->calendars->calendar[i], ns);
+    for (uint32_t i = 0; i < n; i++) {
+        const struct calendar *c = i < m->calendars->n ? m->calendars->calendar[i] : m->unlisted;
+        const struct period day = periods_day(m->calendar ?: c, ns);
 
         all.from_ns = MIN(all.from_ns, day.from_ns);
         all.until_ns = MAX(all.until_ns, day.until_ns);
@@ -156,11 +164,9 @@ struct period making_days(const struct making *m, uint64_t ns)
 
 uint32_t making_date(const struct making *m, uint64_t ns, uint64_t length_ns)
 {
-    const struct zone *z = m->periods.zone;
-
     if (m->periods.sessions != 0 || length_ns < PERIODS_DAY_S * NS_PER_S)
         return 0;
-    return dates_of_bar(ns, length_ns, z != NULL ? zone_offset_s(z, (int64_t)(ns / NS_PER_S)) : 0);
+    return dates_of_bar(ns, length_ns, making_offset_s(m, ns), m->choices.chosen.date);
 }
 
 void making_seek(struct making *m, const struct calendar *c, uint64_t ns)
@@ -171,30 +177,16 @@ void making_seek(struct making *m, const struct calendar *c, uint64_t ns)
     m->period_calendar = c;
 }
 
-/* Finds m->chosen, once. Returns 0, or an error with a sentence. */
-static int read_setting(struct making *m)
-{
-    const int e = m->knows_setting || m->setting.read == NULL
-                      ? 0
-                      : m->setting.read(m->setting.arg, &m->chosen);
-
-    m->knows_setting = e == 0;
-    return e == 0 ? 0
-                  : text_fail(m->error, MAKING_ERROR_BYTES, -EAGAIN,
-                              "the setting " SETTINGS_CONDITIONS_KEY
-                              " cannot be read, so give --conditions: %s",
-                              strerror(-e));
-}
-
 int making_conditions(struct making *m)
 {
-    const int e = m->asks_conditions ? read_setting(m) : 0;
+    const int e = m->asks_conditions ? choices_read(&m->choices) : 0;
+    const enum bars_conditions chosen = m->choices.chosen.conditions;
 
     if (e < 0 || !m->asks_conditions)
         return e;
-    if (m->chosen == CONDITIONS_CTA || m->chosen == CONDITIONS_UTP)
+    if (chosen == CONDITIONS_CTA || chosen == CONDITIONS_UTP)
         return -ERESTART;
-    m->asks_conditions = m->chosen != CONDITIONS_NONE;
+    m->asks_conditions = chosen != CONDITIONS_NONE;
     return m->asks_conditions;
 }
 

@@ -55,6 +55,17 @@ struct stale_minute {
     uint64_t minute, symbol;
 };
 
+/* What a query has found out about a name, as a venue or as a source. */
+struct name_facts {
+    /* NULL until they are needed: the calendar of this venue, and that of this source's events
+     * without a venue. */
+    const struct calendar *of_venue, *of_source;
+    bool is_exchange; /* the source is named for an exchange, which has no sale conditions */
+    bool is_surveyed;
+    /* These say whether any of the source's trades so far had that. */
+    bool has_trades, has_conditions, has_attributes;
+};
+
 #define MAKING_SUCCESSORS  8192u
 #define MAKING_ERROR_BYTES YAML_ERROR_BYTES
 
@@ -71,19 +82,22 @@ struct making {
     struct periods periods;
     const struct calendar_set *calendars; /* NULL: no option needs them */
     const struct calendar *calendar;      /* of all events; NULL: that of each one's venue */
+    const struct calendar *unlisted;      /* of the setting, for venues that no calendar lists */
+    bool names_tape;  /* the request has the table cta or utp, so its trades are of US equities */
+    bool names_table; /* the request has any table */
     struct conditions conditions;
     bool asks_conditions; /* nobody has chosen a table or `none` so far */
-    struct bars_setting setting;
-    bool knows_setting;
-    enum bars_conditions chosen; /* by the setting */
-    uint32_t listing_venue;      /* UINT32_MAX: none */
+    struct choices choices;
+    uint32_t listing_venue; /* UINT32_MAX: none */
 
     /* Stored bars depend on these facts about the whole request, which a piece's query lacks. */
     bool names_symbols;     /* the request does */
     bool answer_has_trades; /* false also if the piece is the whole answer */
     enum { TRADED_UNKNOWN, TRADED_NEVER, TRADED_SOMETIME } window_symbol;
 
-    struct names names; /* sources and venues */
+    struct names names;       /* sources and venues */
+    struct name_facts *facts; /* for the first of those */
+    uint32_t facts_n, facts_room;
     uint32_t symbol_hint, source_hint, venue_hint;
     uint32_t successor[MAKING_SUCCESSORS]; /* hints: the symbol that followed each one last */
     struct period period;                  /* the one that was found last */
@@ -146,13 +160,27 @@ static inline bool making_has_assumed_utc(const struct making *m, const struct b
 /* The calendars that the periods may have. Without sessions there is one, which may be NULL. */
 static inline uint32_t making_calendars(const struct making *m)
 {
-    return m->periods.sessions != 0 && m->calendar == NULL ? m->calendars->n : 1;
+    return m->periods.sessions != 0 && m->calendar == NULL ? m->calendars->n + (m->unlisted != NULL)
+                                                           : 1;
 }
 
 static inline const struct calendar *making_calendar(const struct making *m, uint32_t i)
 {
-    return m->periods.sessions != 0 && m->calendar == NULL ? m->calendars->calendar[i]
-                                                           : m->calendar;
+    if (m->periods.sessions == 0 || m->calendar != NULL)
+        return m->calendar;
+    return i < m->calendars->n ? m->calendars->calendar[i] : m->unlisted;
+}
+
+/* Is an event refused if no calendar lists its venue? */
+static inline bool making_needs_venues(const struct making *m)
+{
+    return m->periods.sessions != 0 && m->calendar == NULL && m->unlisted == NULL;
+}
+
+/* The offset of the query's zone at this moment. */
+static inline int64_t making_offset_s(const struct making *m, uint64_t ns)
+{
+    return m->periods.zone != NULL ? zone_offset_s(m->periods.zone, (int64_t)(ns / NS_PER_S)) : 0;
 }
 
 /* --- making.c --- */
@@ -161,6 +189,8 @@ void making_fini(struct making *m);
 /* Forgets a piece, and keeps the memory of its bars. */
 void making_clear(struct making *m);
 
+/* Returns the number of a source or venue, which has its facts from then on, or -ENOMEM. */
+int64_t making_name(struct making *m, uint32_t *hint, const void *text, size_t bytes);
 /* Gives the detail the numbers of these names. */
 int making_names(struct making *m, const void *source, size_t source_bytes, const void *symbol,
                  size_t symbol_bytes, struct detail *ret);
@@ -171,9 +201,6 @@ int making_detail(struct making *m, const struct event_out *event, uint32_t whic
 bool making_is_trade(const struct event_out *event);
 /* False if its scales are not valid. */
 bool making_trade(const struct making *m, const struct detail *d, struct trade *ret);
-/* Finds the number and the calendar of the venue in that field. */
-int making_venue(struct making *m, const struct detail *d, uint32_t field, uint32_t *ret,
-                 const struct calendar **ret_calendar);
 /* The range for the events of a calendar. A date is the beginning of that day of the bars. */
 struct dated_range making_range(const struct making *m, const struct calendar *c);
 /* The time that has the day of this moment in each calendar. The query needs a calendar. */
@@ -195,7 +222,8 @@ static inline void making_period(struct making *m, const struct calendar *c, uin
 }
 
 /* For trades that may have special sale conditions. Returns 0 if they need no look, 1 if nobody has
- * chosen what they mean, or an error. -ERESTART: the query has to begin again with m->chosen. */
+ * chosen what they mean, or an error. -ERESTART: the query has to begin again with the table of
+ * the setting. */
 int making_conditions(struct making *m);
 /* Gives a bar this currency, which may be 0. It refuses a second one. */
 int making_currency(const struct making *m, struct bar *b, uint32_t currency);
@@ -221,6 +249,24 @@ int making_part_has(struct run *r, struct part *part, enum part_contents what);
 /* May the query's time have stored bars? The parts remember that, so this rarely opens a file. */
 bool making_may_have_bars(struct parts *p, const struct query *q);
 
+/* --- venues.c --- */
+
+/* Finds the number and the calendar of the venue in that field. With sessions, it refuses a venue
+ * whose calendar is unknown. */
+int venues_find(struct making *m, const struct detail *d, uint32_t field, uint32_t *ret,
+                const struct calendar **ret_calendar);
+
+/* --- unread.c --- */
+
+/* May a table be meant for this source's trades, so that the query has to look whether they have
+ * their conditions in an attribute? is_cold: that look would need the bucket. Returns 1, 0 or an
+ * error. */
+int unread_may_matter(struct making *m, uint32_t source, bool is_cold);
+/* Takes a trade without conditions. It refuses one whose conditions a table would miss. */
+int unread_check(struct making *m, const struct detail *d, const struct event_out *trade);
+/* Warns if a table has had no conditions to read in all trades of some source. */
+int unread_warn(struct making *m);
+
 /* --- the steps --- */
 
 /* amendments.c: finds the changes, and their stale minutes. */
@@ -233,6 +279,8 @@ int stored_has_trades(struct making *m, bool *ret);
 bool stored_may_count(struct making *m);
 /* stored.c: finds the symbols with trades, and m->cover. */
 int stored_cover(struct making *m);
+/* venues.c: refuses unknown venues whose date may begin before the range. */
+int venues_check_eve(struct making *m);
 /* ticks.c: makes the bars of trades or quotes. */
 int ticks_add(struct making *m);
 /* stored.c: joins the stored bars. */

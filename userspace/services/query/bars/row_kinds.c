@@ -13,6 +13,7 @@ struct row_kind {
     uint32_t source, currency;
     uint8_t venue;
     bool is_special, is_present;
+    bool may_hide_conditions; /* in attributes, of which an index knows nothing */
 };
 
 void row_kinds_fini(struct row_kinds *k)
@@ -36,16 +37,21 @@ int row_kinds_open(struct row_kinds *k, struct making *m, const struct opened *o
 
         if (!opened_wants(o, i))
             continue;
-        const int64_t source = index_get_kind(o->index, i, &kind)
-                                   ?: names_get(&m->names, 0, kind.source, kind.source_bytes);
+        const int64_t source =
+            index_get_kind(o->index, i, &kind)
+                ?: making_name(m, &m->source_hint, kind.source, kind.source_bytes);
+        const bool is_cold = o->part->segment.tier >= SEALED_COLD;
+        const int may_hide =
+            source < 0 ? (int)source : unread_may_matter(m, (uint32_t)source, is_cold);
 
-        if (source < 0)
-            return (int)source;
+        if (may_hide < 0)
+            return may_hide;
         k->at[i] = (struct row_kind){ .source = (uint32_t)source,
                                       .currency = kind.currency,
                                       .venue = kind.venue,
-                                      .is_special = (kind.flags & KIND_SPECIAL) != 0 };
-        k->needs_look |= (k->at[i].is_special && m->asks_conditions) ||
+                                      .is_special = (kind.flags & KIND_SPECIAL) != 0,
+                                      .may_hide_conditions = may_hide == 1 };
+        k->needs_look |= may_hide == 1 || (k->at[i].is_special && m->asks_conditions) ||
                          (before != NULL && before->currency != kind.currency);
         before = &k->at[i];
     }
@@ -120,6 +126,7 @@ static int look_at_row(void *arg, uint32_t row)
         const struct row_kind *kind = &k->at[k->present[i]];
 
         e = kind->is_special ? making_conditions(k->making) : 0;
+        e = e ?: kind->may_hide_conditions;
         if (e == 0 && k->making->has_stored_venues)
             e = is_partly_stored(k, row, kind);
     }

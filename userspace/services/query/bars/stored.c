@@ -19,8 +19,8 @@
 
 #define DAY_NS        (PERIODS_DAY_S * NS_PER_S)
 #define MONTH_NS      (30 * DAY_NS)
-#define SERIES_MAX    1024u                  /* of one symbol */
-#define OFFSET_NS_MAX (14 * 3600 * NS_PER_S) /* of any time zone from UTC */
+#define SERIES_MAX    1024u /* of one symbol */
+#define OFFSET_NS_MAX (DATES_EAST_S_MAX * NS_PER_S)
 
 struct stored {
     uint64_t ns, record_ns;
@@ -29,6 +29,7 @@ struct stored {
     uint32_t venue; /* feeds_venue() */
     uint32_t currency;
     uint32_t date;     /* making_date() */
+    bool is_ambiguous; /* it has no date, because it has two possible ones */
     bool is_continued; /* making_continues() */
     uint64_t number[sluice_v1_Bar_vwap_tag + 1];
 };
@@ -371,8 +372,9 @@ static bool is_date_twice(const struct making *m, const struct stored *a, const 
 {
     const bool are_joined =
         has_own_zone(m) || m->periods.months > 0 || b->is_continued || !has_wanted_length(m, b);
+    const bool have_dates = (a->date != 0 || a->is_ambiguous) && (b->date != 0 || b->is_ambiguous);
 
-    return a->date != 0 && a->date == b->date && a->ns != b->ns && are_joined;
+    return have_dates && is_same_day(a, b) && are_joined;
 }
 
 static int begin_series(struct joining *j, const struct stored *s, uint32_t number)
@@ -418,11 +420,12 @@ static int keep(struct joining *j, const struct stored *s)
 static bool is_in_range(const struct making *m, const struct stored *s)
 {
     const uint64_t length_ns = s->number[sluice_v1_Bar_length_ns_tag];
+    const enum bars_date chosen = m->choices.chosen.date;
     const bool lacks_date = m->periods.sessions == 0 && s->date == 0 && length_ns % DAY_NS == 0;
 
     if (s->is_continued && s->date != 0 && periods_are_days(&m->periods))
-        return dates_include(&m->range, periods_date_ns(&m->periods, NULL, s->date), 0);
-    return dates_include(lacks_date ? &m->asked : &m->range, s->ns, length_ns);
+        return dates_include(&m->range, periods_date_ns(&m->periods, NULL, s->date), 0, chosen);
+    return dates_include(lacks_date ? &m->asked : &m->range, s->ns, length_ns, chosen);
 }
 
 /* Bars of 5 minutes cannot be made of daily ones. If the query has trades to answer with, such bars
@@ -433,13 +436,69 @@ static bool is_left_out(const struct making *m, const struct stored *s)
            (m->names_symbols ? s->is_continued : m->continues_stored);
 }
 
+/* Finds the bar's date, for which an ambiguous time needs the setting. */
+static int find_date(struct making *m, struct stored *s)
+{
+    const uint64_t length_ns = s->number[sluice_v1_Bar_length_ns_tag];
+    const bool has_two = m->periods.sessions == 0 && length_ns >= DAY_NS &&
+                         dates_are_ambiguous(s->ns, length_ns, making_offset_s(m, s->ns));
+    const int e = has_two ? choices_read(&m->choices) : 0;
+
+    s->date = making_date(m, s->ns, length_ns);
+    s->is_ambiguous = has_two && s->date == 0;
+    return e;
+}
+
+/* Does the answer depend on which date an ambiguous bar has? A bar that is given as it is stored
+ * needs none, and both dates of a weekday's bar may lie in one week. */
+static bool needs_date(const struct making *m, const struct stored *s)
+{
+    const struct periods *p = &m->periods;
+    const int64_t date = (int64_t)(s->ns / DAY_NS);
+
+    if (p->months > 0 && s->number[sluice_v1_Bar_length_ns_tag] >= 28 * DAY_NS)
+        return true;
+    if (!divides_periods(m, s))
+        return false;
+    if (s->is_continued)
+        return true;
+    if (has_wanted_length(m, s) && !has_own_zone(m) && !m->request->bar_fill)
+        return false;
+    return periods_find(p, NULL, periods_date_ns(p, NULL, date)).until_ns <=
+           periods_date_ns(p, NULL, date + 1);
+}
+
+/* Returns 1 if the bar is in the range and can be used, 0, or an error. */
+static int admit(struct making *m, struct stored *s, const struct detail *d,
+                 const struct event_out *event)
+{
+    uint32_t venue;
+    int e = find_date(m, s);
+
+    if (e == 0 && making_needs_venues(m) && is_left_out(m, s))
+        s->calendar = making_calendar(m, 0); /* its hours do not matter */
+    else if (e == 0)
+        e = venues_find(m, d, sluice_v1_Bar_venue_tag, &venue, &s->calendar);
+    if (e < 0)
+        return e;
+    if (s->calendar != m->period_calendar) /* its range may be another one */
+        making_period(m, s->calendar, s->ns);
+    if (!is_in_range(m, s))
+        return 0;
+    if (s->is_ambiguous && needs_date(m, s))
+        return dates_refuse(event, false, m->error);
+    if (!is_left_out(m, s))
+        return 1;
+    making_warn(m, BARS_STORED_LEFT_OUT);
+    return 0;
+}
+
 static int on_bar(void *arg, const struct event_out *event)
 {
     struct joining *j = arg;
     struct stored s = { .ns = event->time_ns, .record_ns = event->record_ns };
     uint64_t *length_ns;
     int64_t market;
-    uint32_t venue;
     struct detail d;
     int e = making_detail(j->making, event, sluice_v1_Event_bar_tag, &d);
 
@@ -455,18 +514,9 @@ static int on_bar(void *arg, const struct event_out *event)
         s.number[sluice_v1_Bar_price_scale_tag] > DECIMAL_SCALE_MAX ||
         s.number[sluice_v1_Bar_size_scale_tag] > DECIMAL_SCALE_MAX)
         return 0;
-    e = making_venue(j->making, &d, sluice_v1_Bar_venue_tag, &venue, &s.calendar);
-    if (s.calendar != j->making->period_calendar) /* its range may be another one */
-        making_period(j->making, s.calendar, s.ns);
-    s.date = making_date(j->making, s.ns, s.number[sluice_v1_Bar_length_ns_tag]);
-    if (dates_are_ambiguous(&j->making->range, s.ns, s.number[sluice_v1_Bar_length_ns_tag]))
-        j->dates.doubt = DATE_IS_AMBIGUOUS;
-    if (e < 0 || !is_in_range(j->making, &s))
+    e = admit(j->making, &s, &d, event);
+    if (e <= 0)
         return e;
-    if (is_left_out(j->making, &s)) {
-        making_warn(j->making, BARS_STORED_LEFT_OUT);
-        return 0;
-    }
     if (*length_ns != 0 && *length_ns != nominal_length_ns(&s))
         return refuse(j->making, &s,
                       "follows bars of another length; choose one by its source, or with a "
@@ -507,7 +557,8 @@ static int read_bars(struct joining *j)
 
     j->query.type[0] = sluice_v1_EventType_BAR;
     j->query.from_ns = m->from_ns;
-    e = dates_find(&j->dates, m->parts, &j->query, m->asked.from_date, 0, m->result)
+    e = dates_find(&j->dates, m->parts, &j->query, m->asked.from_date, m->asked.to_date,
+                   &m->choices, m->result)
             ?: m->result->late;
     dates_widen(&j->dates, &j->query);
     if (m->continues_stored && periods_are_days(&m->periods) && m->asked.from_date == 0)
@@ -518,7 +569,7 @@ static int read_bars(struct joining *j)
     if (periods_are_days(&m->periods)) /* for bars without a date */
         m->query.to_ns = MAX(m->query.to_ns, m->asked.to_ns);
     e = e ?: making_run(m, &m->query, narrow, &j->query) ?: making_events(m, &j->query, on_bar, j);
-    m->result->date_doubt = m->result->date_doubt ?: j->dates.doubt;
+    m->result->has_unread_dates |= j->dates.has_unread;
     return e;
 }
 

@@ -15,6 +15,7 @@
 struct kind {
     uint32_t source, currency; /* as of struct surveyed */
     bool is_special;
+    bool may_hide_conditions; /* a table is meant for it, and it has no special ones */
 };
 
 struct surveying {
@@ -137,7 +138,13 @@ static int are_conditions_open(struct making *m)
 static int take_trades(const struct surveying *y, struct surveyed *s, const struct kind *kind)
 {
     const int is_open = kind->is_special ? are_conditions_open(y->making) : 0;
+    struct name_facts *source = &y->making->facts[kind->source - 1];
 
+    /* One symbol of each source is enough to find out whether that source has conditions. */
+    if (kind->may_hide_conditions && !source->is_surveyed)
+        s->outlook.warnings |= 1u << BARS_NO_CONDITIONS;
+    source->is_surveyed = true;
+    s->outlook.may_be_refused |= kind->may_hide_conditions;
     s->outlook.lacks_conditions |= is_open > 0;
     s->source = s->source ?: kind->source;
     s->currency = s->currency ?: kind->currency;
@@ -221,12 +228,17 @@ static int take_kinds(struct surveying *y)
             continue;
         const int64_t source =
             index_get_kind(x, i, &kind)
-                ?: names_get(&y->making->names, 0, kind.source, kind.source_bytes);
+                ?: making_name(y->making, &y->making->source_hint, kind.source, kind.source_bytes);
 
         if (source < 0)
             return (int)source;
+        const bool is_special = (kind.flags & KIND_SPECIAL) != 0;
+        const int may_hide = is_special ? 0 : unread_may_matter(y->making, (uint32_t)source, false);
+
+        if (may_hide < 0)
+            return may_hide;
         y->kind[i] =
-            (struct kind){ (uint32_t)source + 1, kind.currency, (kind.flags & KIND_SPECIAL) != 0 };
+            (struct kind){ (uint32_t)source + 1, kind.currency, is_special, may_hide == 1 };
     }
     return index_has_traits(x) ? 0 : take_old_index(y);
 }
@@ -245,6 +257,7 @@ static int survey_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t t
     y->cache.number = 0;
     y->common = OUTLOOK_EMPTY;
     y->common.has_stored = type == sluice_v1_EventType_BAR;
+    y->common.may_be_refused = making_needs_venues(m);
     if (making_assumes_utc(m)) {
         y->common.warnings = 1u << BARS_UTC_DAYS;
         y->common.may_be_refused = true;
@@ -268,6 +281,8 @@ int survey_make(struct survey *s, struct making *m, const struct query_name *aft
 
     assert(symbols_max > 0);
     survey_fini(s);
+    for (uint32_t i = 0; i < m->facts_n; i++)
+        m->facts[i].is_surveyed = false;
     q.match = NULL;
     q.amendments = AMENDMENTS_TOO; /* see making.has_hidden_trades */
     if (making_takes_ticks(m))

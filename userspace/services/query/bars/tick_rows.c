@@ -102,8 +102,8 @@ static int begin_stretch(struct folding *f, const struct scan_row *row)
     }
     f->currency = detail_currency(d, f->text_field[TEXTS - 1]);
     return e
-               ?: making_venue(f->making, d, f->is_of_quotes ? ticks_quote_venue(d) : TRADE(venue),
-                               &f->venue, &f->calendar);
+               ?: venues_find(f->making, d, f->is_of_quotes ? ticks_quote_venue(d) : TRADE(venue),
+                              &f->venue, &f->calendar);
 }
 
 static inline uint64_t number(const struct folding *f, unsigned field, const struct scan_row *row)

@@ -64,7 +64,7 @@ static int add_trade(struct making *m, const struct detail *d, const struct trad
                            .source = d->source };
     const struct calendar *c;
     struct bar *b;
-    int e = making_venue(m, d, sluice_v1_Trade_venue_tag, &p.venue, &c);
+    int e = venues_find(m, d, sluice_v1_Trade_venue_tag, &p.venue, &c);
     const unsigned rule = rule_here(m, t->rule, p.venue);
 
     if (e < 0 || (rule & nothing) == nothing)
@@ -126,7 +126,7 @@ static int compare_trade(struct adding *a, const struct detail *d, const struct 
     struct making *m = a->making;
     const struct calendar *c;
     uint32_t venue;
-    const int e = making_venue(m, d, sluice_v1_Trade_venue_tag, &venue, &c);
+    const int e = venues_find(m, d, sluice_v1_Trade_venue_tag, &venue, &c);
 
     if (e < 0)
         return e;
@@ -139,7 +139,10 @@ int ticks_note(struct adding *a, const struct detail *d, uint64_t first_ns, uint
 {
     const uint8_t venue = traits_venue(d->text[sluice_v1_Trade_venue_tag],
                                        detail_bytes(d, sluice_v1_Trade_venue_tag));
+    struct name_facts *source = &a->making->facts[d->source];
 
+    source->has_trades = true;
+    source->has_conditions |= detail_bytes(d, sluice_v1_Trade_conditions_tag) > 0;
     a->has_sequences |= d->number[sluice_v1_Trade_sequence_tag] != 0;
     return a->has_contested ? 0
                             : feeds_note(a->making, d->symbol, d->source, venue, first_ns, last_ns);
@@ -198,6 +201,9 @@ static int on_trade(void *arg, const struct event_out *event, bool matches)
         e = making_detail(m, event, sluice_v1_Event_trade_tag, &d);
     if (e <= 0 || !making_trade(m, &d, &t))
         return MIN(e, 0);
+    e = detail_bytes(&d, sluice_v1_Trade_conditions_tag) == 0 ? unread_check(m, &d, event) : 0;
+    if (e < 0)
+        return e;
     return take_trade(a, &d,
                       change == NULL         ? &t
                       : change->is_cancelled ? NULL
@@ -229,7 +235,7 @@ static int on_quote(void *arg, const struct event_out *event, bool matches)
         return MIN(e, 0);
     p.source = d.source;
     p.sequence = d.number[sluice_v1_Quote_sequence_tag];
-    e = making_venue(m, &d, ticks_quote_venue(&d), &p.venue, &c);
+    e = venues_find(m, &d, ticks_quote_venue(&d), &p.venue, &c);
     e = e ?: ticks_find_bar(m, d.symbol, c, p.ns, p.ns, &b);
     if (e <= 0)
         return e;

@@ -12,6 +12,7 @@ enum bar_warning {
     BARS_UTC_DAYS = 2, /* 1 is not used */
     BARS_DAY_TWICE,
     BARS_UNCHECKED,
+    BARS_NO_CONDITIONS = 6, /* 5 is not used */
     BAR_WARNINGS
 };
 

@@ -106,9 +106,6 @@ static inline uint64_t query_history(const struct query *q)
     return q->history + withdrawn_digest(query_withdrawn(q));
 }
 
-/* Why a daily bar at a bound may be that of another date: see query/bars/dates.h. */
-enum date_doubt { DATE_IS_SURE, DATE_IS_AMBIGUOUS, DATE_IS_UNREAD };
-
 struct query_result {
     uint64_t events;      /* given, or counted */
     uint64_t events_read; /* looked at one by one */
@@ -121,8 +118,8 @@ struct query_result {
     bool from_cuts_bar, to_cuts_bar;
     uint64_t bars_from_ns, bars_to_ns; /* bars_to_ns 0: the answer has no such range */
     uint32_t bar_warnings;             /* a bit for each enum bar_warning */
-    enum date_doubt date_doubt;
-    uint64_t withdrawn; /* these two as in QueryEnd */
+    bool has_unread_dates; /* daily bars before a date may be missing: see query/bars/dates.h */
+    uint64_t withdrawn;    /* these two as in QueryEnd */
     uint32_t withdrawal;
     /* In the order of the log: the wanted events that have expired, and the reason for an error. */
     uint64_t expired;

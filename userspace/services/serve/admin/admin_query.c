@@ -328,8 +328,8 @@ static void finish(struct admin_connection *c)
     struct live_query *q = &c->query->query;
 
     live_query_check_after(q, &c->query->source->log); /* an empty slice may not be turned over */
-    if (q->end.warning[0] == '\0')
-        snprintf(q->end.warning, sizeof q->end.warning, "%s", dates_warning(q->date_doubt));
+    if (q->end.warning[0] == '\0' && q->has_unread_dates)
+        snprintf(q->end.warning, sizeof q->end.warning, DATES_UNREAD_WARNING);
     if (q->result < 0 && q->end.output_error[0] == '\0')
         connection_fail(c, q->result == BUDGET_SHORT ? EAGAIN : -q->result, false, "%s",
                         q->error[0] != '\0' ? q->error : strerror(-q->result));

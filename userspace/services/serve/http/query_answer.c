@@ -332,8 +332,8 @@ static const char *list_warnings(const struct query_stream *stream, const char *
         codes[n++] = "withdrawn";
     if (q->end.has_misfits)
         codes[n++] = "misfits";
-    if (q->date_doubt != DATE_IS_SURE)
-        codes[n++] = q->date_doubt == DATE_IS_AMBIGUOUS ? "ambiguous-date" : "unread-date";
+    if (q->has_unread_dates)
+        codes[n++] = "unread-date";
     for (unsigned i = 0; i < BAR_WARNINGS; i++)
         if ((q->end.bar_warnings & 1u << i) != 0)
             codes[n++] = bar_warning_texts[i].code;
