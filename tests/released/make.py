@@ -3,9 +3,9 @@
 
     SLUICE_BIN=DIRECTORY_OF_THE_RELEASE'S_BINARIES tests/released/make.py tests/released/FOLDER [PART...]
 
-Without a PART it writes all but `upgraded`, `regions`, `packed_regions` and `schema_regions`. These parts are archives,
-each with what the log held at the end (`expected.json`: the chain's digest, and a hash over the place and bytes
-of every event). No event in them expires, and they have no certificates, so they do not age.
+Without a PART it writes all but `upgraded`, `scores`, `summaries`, `regions`, `packed_regions` and `schema_regions`.
+These parts are archives, each with what the log held at the end (`expected.json`: the chain's digest, and a hash over
+the place and bytes of every event). No event in them expires, and they have no certificates, so they do not age.
 
     one            a node alone: every type of event, assigned ids, settings, a policy, indexes, risk scores
     upgraded       in place of `one`: that of 0.1, as the binaries have taken it over. Its dedupe index has files,
@@ -25,6 +25,7 @@ of every event). No event in them expires, and they have no certificates, so the
     wide           4,224 streams in a base, and the entry that drops the gaps of removed events after it
     archived       a pruned node with encrypted packs and stubs, its bucket (a directory), its backup, and their key
     stripes        a node with encrypted packs and stubs of version 2, its bucket, its backup, and their key
+    summaries      only for 0.8: summaries that hide currencies and sale conditions, and a guessed last trade
     lost           a node that has accepted the loss of a pack, and its bucket
     table          bars, cancels, a long symbol and a deep book, some of them in a pack, and their Iceberg table
     typed          a table with two schemas, of which one has a file with an unknown field
@@ -36,7 +37,7 @@ of every event). No event in them expires, and they have no certificates, so the
     homes          a node that knows where its directory lay, with its bucket and its table
     grants         three nodes, of which the last has a token in its file that the first has removed
     unfinished     a flow with more unfinished executions than the offsets of its lanes can list
-    scores         a node with the indexes and risk scores of live trades and a backfill, none of them packed
+    scores         only for 0.8: the indexes and risk scores of live trades and a backfill, none of them packed
     defaults       a schema with a declared default, a wrapper and a Duration, in a checkpoint and after it
     bodies         a node with a schema, and a pack whose stripe has the fields of its bodies
     schemas        a schema and a deleted one in a checkpoint, and a change after it
@@ -597,6 +598,31 @@ def stripes(target: str) -> None:
                     node.cli("backup", "backup", "--config", node.config)
                 expected = {**contents(node), "answers": answers_of(node)}
     pack("stripes", home, expected, target)
+
+
+def summaries(target: str) -> None:
+    def store(symbol: str, *trades: Any) -> int:
+        events = [ev.Event(type=ev.TRADE, source=symbol, id=b"%d" % n, symbol=symbol, timestamp_ns=minute_ns + n,
+                           trade=t).SerializeToString() for n, t in enumerate(trades)]
+        return int(stored(node.port, events, host=node.host).index)
+
+    home, minute_ns = os.path.join(WORK, "summaries"), time.time_ns() // 60_000_000_000 * 60_000_000_000
+    odd_lots = [ev.Trade(price=1, size=1, currency=currency, conditions="I") for currency in ("GBX", "EUR")]
+    os.makedirs(os.path.join(home, "bucket"))
+    write_keys(home)
+    with with_bucket(home, {"archive.local_days": 0, "archive.delay_s_max": 1}) as node:
+        keep_events(node)
+        archive_rig.freed(node, store("ARCHIVED", *odd_lots))
+    with with_bucket(home, {"archive.local_days": 36500, "archive.delay_s_max": 3600}) as node:
+        store("LOCAL", *odd_lots)
+        store("GUESS", ev.Trade(price=10, size=1), ev.Trade(price=999, size=500, corrects="5001"))
+        expect_equal(node.json("query", "--latest", "--symbol", "GUESS", "--type", "trade")["price"], 999, "the guess")
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(node.data + "/log/latest")
+        while not os.path.exists(node.data + "/log/latest"):
+            stored(node.port, [trade("filler", os.urandom(4).hex().encode()) for _ in range(20)], host=node.host)
+        fill_until_checkpoint(node)
+    pack("summaries", home, {}, target)
 
 
 def lost(target: str) -> None:
@@ -1198,8 +1224,9 @@ def make(target: str, *parts: str) -> None:
                   schema_regions, cluster_commands, requests, streams, wide, homes, grants, unfinished, withdrawn,
                   narrow, groups, skips, rollbacks, fixed, long_list, spilled, reopened, reopened_stream, heartbeats,
                   joining, paused, protocol, dismissed, settled, loads, crashes, schemas, bodies, stripes,
-                  configuration, scores, defaults):
-        if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions, schema_regions)):
+                  configuration, scores, defaults, summaries):
+        is_special = write in (upgraded, scores, summaries, regions, packed_regions, schema_regions)
+        if write.__name__ in parts or (not parts and not is_special):
             write(target)
 
 

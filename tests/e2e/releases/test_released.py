@@ -663,6 +663,20 @@ def opens_and_is_restored(home: str, expected: dict[str, Any], source: str) -> N
         node.cli("archive", "verify")
 
 
+@released("summaries.tar.xz")
+def test_summaries(commit: str) -> None:
+    """bars of summaries without traits are checked or say that they are not, and a guessed last trade is not used"""
+    def bars(symbol: str, *more: str, code: int = 0) -> bytes:
+        return bytes(node.cli("query", "--symbol", symbol, "--bars", "1m", *more, code=code).stderr)
+
+    with with_bucket(unpacked(commit, "summaries")[0]) as node:
+        assert node.json("query", "--latest", "--symbol", "GUESS", "--type", "trade")["price"] == 10
+        assert b"unchecked" in bars("ARCHIVED")
+        assert b"special sale conditions" in bars("LOCAL", "--where", '{"currency": ["EUR"]}', code=4)
+        node.set("bars.conditions", "none")
+        assert b"two currencies" in bars("ARCHIVED", "--vwap", code=4) and b"two currencies" in bars("LOCAL", code=4)
+
+
 @released("editions.tar.xz")
 def test_editions(commit):
     """the last edition of a day is listed, and its loss is noticed"""
