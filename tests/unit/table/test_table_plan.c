@@ -13,7 +13,7 @@
 
 #define TODAY    20000
 #define BEGIN_NS (TODAY * EXPIRY_DAY_NS + EXPIRY_DAY_NS / 2)
-#define TRADE    1u
+#define QUOTE    2u
 
 /* How many of a finished day's files are chosen? All but the last one are compacted. */
 static size_t chosen(const uint64_t *rows, size_t n, uint64_t memory_bytes)
@@ -25,7 +25,7 @@ static size_t chosen(const uint64_t *rows, size_t n, uint64_t memory_bytes)
 
     for (size_t i = 0; i < n; i++)
         at[i] = (struct data_file){
-            TODAY - 1,     TRADE,           i + 1 < n ? DATA_COMPACTED : 0, .first = i + 1,
+            TODAY - 1,     QUOTE,           i + 1 < n ? DATA_COMPACTED : 0, .first = i + 1,
             .last = i + 1, .rows = rows[i], .memory_bytes = rows[i]
         };
     assert_int_equal(table_plan(&facts, &selection), 0);
@@ -45,8 +45,8 @@ static void a_large_day_is_written_again_only_for_many_late_events(void **state)
 static void a_late_event_does_not_make_the_writer_read_months_of_the_log(void **state)
 {
     struct data_file at[] = {
-        { TODAY - 99, TRADE, DATA_COMPACTED, .first = 1, .last = 100000000, .rows = 2 },
-        { TODAY - 99, TRADE, DATA_APPENDED, .first = 100000001, .last = 100000001, .rows = 1 },
+        { TODAY - 99, QUOTE, DATA_COMPACTED, .first = 1, .last = 100000000, .rows = 2 },
+        { TODAY - 99, QUOTE, DATA_APPENDED, .first = 100000001, .last = 100000001, .rows = 1 },
     };
     const struct table_facts facts = { &(struct data_files){ at, 2, 2 }, &(struct expiry){ 0 },
                                        .now_ns = BEGIN_NS };
@@ -63,8 +63,8 @@ static void a_late_event_does_not_make_the_writer_read_months_of_the_log(void **
 static void no_file_is_left_or_made_that_reaches_across_a_lost_pack(void **state)
 {
     const struct tiers_hole *hole = &(struct tiers_hole){ .first = 4, .last = 6 };
-    struct data_file at[] = { { TODAY - 1, TRADE, .first = 1, .last = 3, .rows = 1 },
-                              { TODAY - 1, TRADE, .first = 7, .last = 9, .rows = 1 } };
+    struct data_file at[] = { { TODAY - 1, QUOTE, .first = 1, .last = 3, .rows = 1 },
+                              { TODAY - 1, QUOTE, .first = 7, .last = 9, .rows = 1 } };
     const struct table_facts facts = { &(struct data_files){ at, 2, 2 }, &(struct expiry){ 0 },
                                        BEGIN_NS, .holes = &(struct holes){ &hole, 1, 1 } };
     struct data_files selection = { 0 };
