@@ -18,7 +18,7 @@ def run_deps(folder: pathlib.Path, chosen: str, present: str | None, offered: st
         (folder / name).write_text("#!/bin/sh\n%s\n" % body)
         (folder / name).chmod(0o755)
     for tool in "bash", "dpkg", "grep", "mktemp", "rm":
-        (folder / tool).symlink_to(shutil.which(tool))
+        (folder / tool).symlink_to(str(shutil.which(tool)))
     done = subprocess.run([os.path.join(ROOT, "deploy/deps.sh"), chosen], env={"PATH": str(folder)}, text=True,
                           capture_output=True)
     installs = [line for line in (folder / "asked").read_text().splitlines() if " install " in line]
