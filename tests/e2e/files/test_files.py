@@ -513,9 +513,15 @@ def changed_in_place(keeps_directory, new):
 @pytest.mark.parametrize("new", ["", "a"])
 def test_the_deleted_member_of_a_zip_archive_is_not_loaded(keeps_directory, new):
     data = changed_in_place(keeps_directory, new)
-    for args in [write("changed", data)], [write("changed", data), "--skip-bad"], ["-"]:
+    path = write("changed", data)
+    for args in [path], [path, "--skip-bad"], [path, "--count", "1"], ["-"]:
         said = send(*args, "--source", "deleted", text=data if args == ["-"] else None, code=4)[1]
         assert "a deleted or replaced member; unpack it with unzip" in said and count("deleted") == 0, said
+
+
+def test_a_count_ends_within_a_sound_zip_archive():
+    path = write("counted", zipped({name: HEADER + rows(name, 9000) for name in "AB"}))
+    assert send(path, "--source", "counted-zip", "--count", "5")[0]["sent"] == count("counted-zip") == 5
 
 
 def test_a_zip_archive_from_a_pipe_is_sent_whole_or_up_to_its_break():

@@ -554,6 +554,13 @@ int unpack_next(struct unpack *u)
     return rc;
 }
 
+bool unpack_ends_with_deleted(struct unpack *u)
+{
+    while (u->kind == UNPACK_ZIP && unpack_next(u) > 0)
+        continue;
+    return u->zip.has_deleted;
+}
+
 /* --- contents ------------------------------------------------------------------------------- */
 
 static bool is_ready_within(const struct unpack *u, int ms)
@@ -676,11 +683,12 @@ static int zip_pipe_save(struct unpack *u)
     if (e < 0)
         return fail(u, "is a zip archive from a pipe, and cannot be saved in %.100s ($TMPDIR): %s",
                     folder, strerror(-e));
-    for (int rc = unpack_init(&trial, copy, NULL, false) ?: 1; rc > 0;)
-        rc = unpack_next(&trial);
+    const bool has_deleted =
+        unpack_init(&trial, copy, NULL, false) == 0 && unpack_ends_with_deleted(&trial);
+
     unpack_fini(&trial);
     (void)lseek(copy, (off_t)u->raw_end, SEEK_SET);
-    return trial.zip.has_deleted ? zip_deleted_fail(u) : 0;
+    return has_deleted ? zip_deleted_fail(u) : 0;
 }
 
 int unpack_init(struct unpack *u, int fd, const struct unpack_seen *earlier, bool has_writer)

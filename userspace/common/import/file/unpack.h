@@ -81,6 +81,9 @@ void unpack_fini(struct unpack *u);
 /* Goes to the next member, or at first to the first one. Returns 1, 0 after the last, or an error.
  * The folders of an archive, and the files that systems hide in them, are no members. */
 int unpack_next(struct unpack *u);
+/* Reads the rest of a zip archive, and returns whether its directory shows a deleted member. Then
+ * u->error says so. */
+bool unpack_ends_with_deleted(struct unpack *u);
 /* Looks at the member before it is read: u->head has u->head_end bytes then. Of a pipe, it takes
  * what is there, or with `records` waits for the first record, and a second for more. It refuses
  * archives within archives. */
