@@ -111,6 +111,14 @@ CASES = [
     (f"Time,Ticker,Bid,Ask,Count\n{MS},A,1,2,3", "FILE", "--map Count=ask_size", {"askSize": 3}),
     (f"Date,Ticker,{OHLC},Count\n2024-01-02,A,{BAR},5", "FILE", "--map Count=volume", {"volume": 5}),
     (HEAD + f"{MS},A,2,5", "FILE --time-zone Asia/Tokyo", "~--time-zone"),
+    (HEAD + "\n".join(f"2024-01-0{day}T14:3{minute}:00Z,A,2,5" for day in (2, 3) for minute in (3, 2, 1, 0)), "FILE",
+     "--row-order newest", {"timestamp": "2024-01-02T14:33"}),
+    (HEAD + "\n".join(f"{int(MS) + i // 2},A,{i + 2},5" for page in (9, 19) for i in range(page, page - 10, -1)),
+     "FILE", "--row-order newest", {"price": 11}),
+    (f"Date,Ticker,{OHLC}" + "".join(f"\n2024-01-{day:02},A,{BAR}" for day in (7, 14, 21)), "FILE", "--bar-time start",
+     {"timestamp": "2024-01-21T00:00"}),
+    (f"Time,Ticker,{OHLC}" + "".join(f"\n{int(MS) + 60000 * i},A,1,9,1,{2 + i}" for i in range(7)), "FILE",
+     "--type trade --map Close=price", {"price": 8}),
     (HEAD + "2024-07-02 10:30,A,2,5", "FILE --time-zone EST", "--time-zone America/New_York",
      {"timestamp": "2024-07-02T14:30"}),
     ("Expiry,Strike," + HEAD + f"H4,50,{MS},A,2,5", "FILE", "--add-to-symbol Expiry,Strike", {"symbol": "A_H4_50"}),
@@ -302,6 +310,14 @@ def advice_in_the_source():
                             if re.search("--[a-z]", piece))
 
 
+def advice_for_a_pipe():
+    """Returns the message for a pipe that is newest first, after following it."""
+    text, command = HEAD + "\n".join(f"{int(MS) - i // 2},A,{i + 2},5" for i in range(4)), "cat FILE | sluice send -"
+    code, _, source = start(text, "", command + " --row-order newest")
+    assert code == 0 and has(last_event(source), None)
+    return start(text, "", command)[1]
+
+
 def advice_without_a_leader():
     """Returns the message for events without ids, after following it."""
     cluster = Cluster("leaderless", tls=False)
@@ -322,7 +338,7 @@ def advice_without_a_leader():
 
 
 def test_each_piece_of_advice_is_complete_and_works():
-    said, faults = advice_without_a_leader(), []
+    said, faults = advice_without_a_leader() + advice_for_a_pipe(), []
     for text, first, advice, *more in CASES:
         wanted, code = more + [None, 0][len(more):]
         first_code, message, _ = start(text, first)

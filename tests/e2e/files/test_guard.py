@@ -76,7 +76,8 @@ def maps(**changed: str) -> list[str]:
 def bars(first: int, n: int, volume: int = 7) -> str:
     begin = datetime(2024, 7, 5, 14, 30, tzinfo=timezone.utc)
     return "time,symbol,open,high,low,close,volume\n" + "".join(
-        f"{begin + timedelta(minutes=5 * (first + i)):%FT%TZ},A,1,999,1,{100 + i},{volume}\n" for i in range(n))
+        f"{begin + timedelta(minutes=5 * (first + i)):%FT%TZ},A,{100 + i},999,1,{100 + i},{volume}\n"
+        for i in range(n))
 
 
 RIGHT, TRUTH = [*maps(), *NEW_YORK], [(f"07-05T{hour + 4}:31", "ACME", 500.5 + hour, 5) for hour in (10, 12, 15)]

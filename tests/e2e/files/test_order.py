@@ -224,6 +224,14 @@ def test_a_pipe_is_refused_until_it_may_be_held_back(node: Node, n: int) -> None
     assert stored(node, source) == counted(n)
 
 
+@pytest.mark.parametrize("n", [10, 200])
+def test_a_pipe_of_snapshots_stores_none(node: Node, n: int) -> None:
+    rows = [{"time": START + 60 * i, "symbol": "A", "open": 5, "high": 9, "low": 1, "close": 2 + i % 5}
+            for i in range(n)]
+    done = pipe(node, source := next(SOURCES), table(rows), "--bar-time", "start")
+    assert done.returncode == 4 and "snapshots" in done.stderr and query(node, source) == []
+
+
 @pytest.mark.parametrize("rows", [A, A[::-2], trades(sequence=range(1, 41))[::-1]])
 def test_a_pipe_passes_if_its_order_changes_no_result(node: Node, rows: list[Row]) -> None:
     assert pipe(node, source := next(SOURCES), table(rows)).returncode == 0

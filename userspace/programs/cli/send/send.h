@@ -289,7 +289,7 @@ struct send_events {
     struct row_order order;     /* of the open member, while it is read for the first time */
     struct digest_map reversed; /* the checked members to reverse, with their events_left */
     struct send_reversal reversal;
-    bool is_misordered; /* a doubt about the order has stopped the input, and its last events */
+    bool doubts_batch; /* the doubt also concerns the last events, so their batch is not sent */
 };
 /* Returns 0, or an enum send_exit after an error message on stderr. send_events_close() must follow
  * in any case. */

@@ -264,7 +264,7 @@ void send_order_begin(struct send_events *e)
 
 static int pipe_refuse(struct send_events *e)
 {
-    e->is_misordered = true;
+    e->doubts_batch = true;
     return send_doubt(e,
                       "the rows seem to be newest first, and some share a time, so a bar would "
                       "get the wrong open and close: --row-order newest sends a pipe's rows "
@@ -297,7 +297,7 @@ int send_order_end(struct send_events *e, uint64_t events_max)
         return 0;
     /* A mapping may make several events of one book, or build it from the rows before. */
     if (verdict == ROW_ORDER_MIXED || (e->order.has_loose_books && e->mapped && !e->is_planned)) {
-        e->is_misordered = true;
+        e->doubts_batch = true;
         return send_doubt(e,
                           "%s, so the order of rows with one time is unknown: sort the rows, or "
                           "send each part as a file of its own. --row-order newest says that such "

@@ -400,9 +400,11 @@ int send_doubts_follow(struct send_events *e, int rc)
     if (rc > 0 && s->has_stray)
         plan_strays_find(e->plan, &e->options->table, mapper_tree(e->mapped->mapper), on_stray, e);
     e->records++;
-    is_new |= e->records >= PIPE_JUDGED_MIN && (e->records & (e->records - 1)) == 0;
-    if (rc == 0 || (is_new && !e->unpack.is_file))
-        return send_doubts_check(e);
+    const bool is_due = e->records >= PIPE_JUDGED_MIN && (e->records & (e->records - 1)) == 0;
+
+    if (rc == 0 || ((is_new || is_due) && !e->unpack.is_file))
+        (void)send_doubts_check(e);
+    e->doubts_batch |= e->has_doubt && (rc == 0 || is_due);
     return e->has_doubt ? -EILSEQ : 0;
 }
 

@@ -166,7 +166,7 @@ static int error_take(struct send_run *r, int rc)
         r->unsent += send_batch_cut(r->batch);
         r->next_place = r->batch->place;
     }
-    if (e->is_misordered && r->batch->n > 0) {
+    if (e->doubts_batch && r->batch->n > 0) {
         r->unsent += r->batch->n;
         r->next_place = r->batch->place;
         r->batch->n = r->batch->bytes = 0;
