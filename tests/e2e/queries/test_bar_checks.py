@@ -288,6 +288,7 @@ def test_a_session_needs_a_calendar_for_each_venue() -> None:
                    conditions="@") for symbol, venue in venues.items() for n in range(2)]
     events += [minute("v", 180, symbol="STORED"), sale("a", 0, -10 * 3600, symbol="EAST", venue="XNZE"),
                {"type": "quote", "source": "a", "symbol": "QUOTED", "timestamp": NOON, "bidPrice": 1, "askPrice": 2}]
+    node = Market("sessions", log__segment_bytes="1MiB")
 
     def volume(symbol: str, more: str = "") -> Any:
         """Returns None for a refusal."""
@@ -297,7 +298,7 @@ def test_a_session_needs_a_calendar_for_each_venue() -> None:
         assert answers[0] == answers[1] == answers[2]
         return sum(row[-1] for row in answers[0])
 
-    with Market("sessions", log__segment_bytes="1MiB") as node:
+    with node:
         node.load(events)
         for _ in "the open end", "an index":
             assert [volume(symbol) for symbol in venues] == [2, None, None, None, None]
