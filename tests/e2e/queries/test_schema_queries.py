@@ -3,14 +3,12 @@ protobuf library says what the values are."""
 import base64
 import collections
 import csv
-import datetime
 import glob
 import http.client
 import io
 import json
 import math
 import random
-import struct
 import urllib.parse
 import urllib.request
 from collections.abc import Iterator
@@ -23,7 +21,7 @@ from google.protobuf.descriptor import FieldDescriptor as Field
 
 import arrow_reader
 from openapi import check_response
-from random_schema import MESSAGE, Time, is_map, is_single, random_message, random_proto, values
+from random_schema import MESSAGE, Time, as_json, is_map, is_single, random_message, random_proto, values
 from rule_rig import lines, reaches
 from schema_rig import FIRM, Proto, event, execution
 from sluice_node import (SEED, Node, Stream, ev, expect, expect_equal, field, free_port, number_field, stored, trade,
@@ -51,32 +49,6 @@ def ids(node: Node, pattern: Any, *words: str) -> list[str]:
 
 
 # --- random schemas --------------------------------------------------------------------------------------------------
-
-
-def shortest(x: float, is_float: bool) -> Any:
-    if not math.isfinite(x):
-        return "NaN" if math.isnan(x) else "Infinity" if x > 0 else "-Infinity"
-    texts = ("%.*g" % (digits, x) for digits in range(6 if is_float else 15, 18))
-    return Decimal(next(t for t in texts if (struct.unpack("f", struct.pack("f", float(t)))[0] if is_float
-                                             else float(t)) == x))
-
-
-def as_json(value: Any, of: Any, is_entry: bool = False) -> Any:
-    """One of values() as the JSON of Sluice has it. `of` is its field, or its message."""
-    if getattr(of, "label", 0) == Field.LABEL_REPEATED and not is_entry:
-        if is_map(of):
-            return {key if isinstance(key, str) else json.dumps(key): as_json(inner, of.message_type.fields[1])
-                    for key, inner in value.items()}
-        return [as_json(entry, of, True) for entry in value]
-    if isinstance(value, dict):
-        fields = getattr(of, "message_type", of).fields_by_name
-        return {name: as_json(inner, fields[name]) for name, inner in value.items() if inner is not None}
-    if isinstance(value, Time):
-        second = datetime.datetime(1970, 1, 1) + datetime.timedelta(seconds=value // 10**9)
-        return "%s.%09dZ" % (second.isoformat(), value % 10**9)
-    if isinstance(value, float):
-        return shortest(value, (of.message_type.fields[0] if of.message_type else of).type == Field.TYPE_FLOAT)
-    return base64.b64encode(value).decode() if isinstance(value, bytes) else value
 
 
 def leaves(message: Any, path: tuple[str, ...] = (), in_list: bool = False) -> Iterator[tuple[tuple[str, ...], bool]]:

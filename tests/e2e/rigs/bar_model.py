@@ -31,6 +31,8 @@ class Tick:
     cancels: str = ""
     corrects: str = ""
     place: tuple = ()              # in the log
+    correction: tuple = ()         # of a corrected trade: the place of the correction whose values it has
+    trades: int = 1                # how many trades it counts as in a bar
 
 
 def clock(zone, date, hours=0.0):
@@ -70,7 +72,8 @@ def amended(trades):
         if trade is not None and t.cancels:
             void.add(trade.place)
         elif trade is not None:
-            values[trade.place] = dataclasses.replace(trade, price=t.price, size=t.size, conditions=t.conditions)
+            values[trade.place] = dataclasses.replace(trade, price=t.price, size=t.size, conditions=t.conditions,
+                                                      correction=t.place if t.corrects else ())
     return [t for place, t in values.items() if place not in void]
 
 
@@ -155,7 +158,7 @@ class Question:
         volume = sum(t.size for t in counted)
         return {"open": first and (opens + [first])[0].price, "close": last and ([last] + closes)[-1].price,
                 "high": max(prices, default=None), "low": min(prices, default=None), "volume": volume,
-                "trades": len(counted),
+                "trades": sum(t.trades for t in counted),
                 "vwap": round(sum(t.price * t.size for t in counted) / volume, 18) if volume else None}
 
     def fill(self, bars, market):

@@ -301,4 +301,5 @@ def main():
         print(json(pattern), json(event), answer(pattern, event), sep="\t")
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -6,9 +6,13 @@
     message = random_message(rng, firm[MESSAGE])
     expect_equal(comparable(row["thing"]), comparable(in_columns(message, is_arrow=False)), "the row")
 """
+import base64
+import datetime
 import functools
+import json
 import math
 import random
+import struct
 from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
@@ -230,6 +234,32 @@ def in_columns(message: Any, is_arrow: bool) -> Any:
         return with_times(whole, in_64_bits)
     with_ns(message.DESCRIPTOR, whole)
     return with_times(whole, lambda ns: ns // 1000)
+
+
+def shortest(x: float, is_float: bool) -> Any:
+    if not math.isfinite(x):
+        return "NaN" if math.isnan(x) else "Infinity" if x > 0 else "-Infinity"
+    texts = ("%.*g" % (digits, x) for digits in range(6 if is_float else 15, 18))
+    return Decimal(next(t for t in texts if (struct.unpack("f", struct.pack("f", float(t)))[0] if is_float
+                                             else float(t)) == x))
+
+
+def as_json(value: Any, of: Any, is_entry: bool = False) -> Any:
+    """One of values() as the JSON of Sluice has it. `of` is its field, or its message."""
+    if getattr(of, "label", 0) == Field.LABEL_REPEATED and not is_entry:
+        if is_map(of):
+            return {key if isinstance(key, str) else json.dumps(key): as_json(inner, of.message_type.fields[1])
+                    for key, inner in value.items()}
+        return [as_json(entry, of, True) for entry in value]
+    if isinstance(value, dict):
+        fields = getattr(of, "message_type", of).fields_by_name
+        return {name: as_json(inner, fields[name]) for name, inner in value.items() if inner is not None}
+    if isinstance(value, Time):
+        second = datetime.datetime(1970, 1, 1) + datetime.timedelta(seconds=value // 10**9)
+        return "%s.%09dZ" % (second.isoformat(), value % 10**9)
+    if isinstance(value, float):
+        return shortest(value, (of.message_type.fields[0] if of.message_type else of).type == Field.TYPE_FLOAT)
+    return base64.b64encode(value).decode() if isinstance(value, bytes) else value
 
 
 def comparable(value: Any) -> Any:
