@@ -14,6 +14,8 @@ from tasks import Task
 # The unit tests of the workers and the real disk, and the end-to-end tests of kills and of full and failing disks.
 ALWAYS_WITHOUT_IO_URING = ["tests/unit/ingest/*", "tests/unit/cluster/test_disk.c", "tests/unit/daemon/test_no_alloc.c",
                            "tests/e2e/storage/test_crash.py", "tests/e2e/storage/test_disk.sh"]
+# The first is there for the sanitizers, and the second has all features together.
+ALWAYS_UNDER_ASAN = ["tests/e2e/storage/test_stopping.py", "tests/e2e/product/test_product.py"]
 CLUSTERS_IN_NAMESPACES = ["tests/netns/test_cluster.py", "tests/netns/test_regions.py", "tests/netns/test_failover.py"]
 # With the further seeds that -r takes, each range reaches all rare paths of the simulator. `make sim` takes new seeds.
 SIMULATOR_FIRST_SEEDS = [1, 46, 316]
@@ -102,8 +104,7 @@ def end_to_end_in_ci(sample: Sample) -> list[Task]:
     io_uring, or with delays. A run with delays takes the place of the plain run."""
     paths = end_to_end_tests()
     pool = [path for path in paths if path not in CLUSTERS_IN_NAMESPACES]
-    # test_stopping.py is there for the sanitizers.
-    sanitized = {*sample.draw("asan", pool, 9), "tests/e2e/storage/test_stopping.py"}
+    sanitized = {*sample.draw("asan", pool, 9), *ALWAYS_UNDER_ASAN}
     both_ways = [path for path in paths if matches(path, ALWAYS_WITHOUT_IO_URING)]
     with_epoll = {*sample.draw("epoll", pool, 10), *both_ways}
     delayed = sample.draw("delays", pool, 6)

@@ -54,6 +54,10 @@ class Choices(unittest.TestCase):
         self.assertIn(builds[-1], next(task.needs for task in tasks if task.name == "tests/kernel/run.sh"))
         self.assertEqual({task.part for task in tasks if task.is_extra}, {"planted bugs"})
 
+    def test_the_whole_product_runs_under_asan_with_every_seed(self) -> None:
+        for seed in range(6):
+            self.assertIn("asan/e2e/product/test_product.py", ci_names(seed))
+
     def test_tsan_has_its_turn(self) -> None:
         counts = [sum(name.startswith("tsan/") for name in ci_names(seed)) for seed in range(3)]
         self.assertEqual(sorted(counts), [0, 0, 24])

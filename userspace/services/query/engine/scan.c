@@ -105,6 +105,9 @@ static int find_withdrawals(struct scanning *g)
     for (uint32_t i = 0; i < withdrawn_count(list); i++) {
         const struct withdrawal *w = &list->at[i];
 
+#ifdef PLANT_SCAN_SHOWS_WITHDRAWN
+        continue;
+#endif
         if (!withdrawal_meets(w, part->first, part->next - 1) ||
             w->scope.from_ns > part->time_max || withdrawal_last_ns(w) < part->time_min)
             continue;
