@@ -189,6 +189,7 @@ int packed_open_archived(struct packed **ret, struct disk *d, struct pack_cache 
     struct pack_file *f;
     int e;
 
+    assert(index > 0);
     if (given.locate == NULL)
         return -ENOENT;
     p = calloc(1, sizeof *p);

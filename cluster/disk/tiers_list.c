@@ -199,6 +199,7 @@ static int list_packed(struct segment_list *to, struct segment_list *names, stru
 const struct pack_name *tiers_unlisted_pack(const struct segment_list *list, uint64_t first,
                                             uint64_t last)
 {
+    assert(first <= last);
     for (size_t i = list->damaged[0] != '\0' ? list->packs : 0; i-- > 0;) {
         const struct pack_name *name = &list->pack[i];
         const struct segment *s = segment_list_find(list, name->last);

@@ -33,6 +33,7 @@
 #define OPEN           "orphan-"
 #define DONE           "reconciled-"
 #define NEW            "new"
+#define UNCHECKED      "%s/orphans.unchecked"
 
 static int path_of(const char *dir, const char *name, char ret[PATH_MAX])
 {
@@ -723,6 +724,45 @@ int orphan_keys_each(const char *dir, log_keys_fn each, void *arg)
     free(file);
     return e;
 }
+
+int orphan_mark_unchecked(const char *dir, const struct orphan_head *h)
+{
+    char name[ORPHAN_NAME_BYTES], from[PATH_MAX], folder[PATH_MAX], to[PATH_MAX];
+    int e;
+
+    assert(h->magic == ORPHAN_MAGIC && h->crc == head_crc(h)); /* the file is complete */
+    name_of(h, name);
+    if (path_of(dir, name, from) < 0 || snprintf(folder, PATH_MAX, UNCHECKED, dir) >= PATH_MAX ||
+        snprintf(to, PATH_MAX, "%s/%s", folder, name) >= PATH_MAX)
+        return -ENAMETOOLONG;
+    if ((mkdir(folder, 0700) < 0 && errno != EEXIST) || (link(from, to) < 0 && errno != EEXIST))
+        return -errno;
+    e = file_sync_path(AT_FDCWD, dir);
+    return e < 0 && e != -EACCES ? e : file_sync_path(AT_FDCWD, folder);
+}
+
+int orphan_find_unchecked(const char *dir, char ret[PATH_MAX])
+{
+    const struct dirent *d;
+    DIR *at;
+    int e = -ENOENT;
+
+    if (snprintf(ret, PATH_MAX, UNCHECKED, dir) >= PATH_MAX)
+        return -ENAMETOOLONG;
+    at = opendir(ret);
+    if (at == NULL)
+        return -errno;
+    while (e == -ENOENT && (d = readdir(at)) != NULL) {
+        if (strncmp(d->d_name, OPEN, strlen(OPEN)) == 0)
+            e = snprintf(ret, PATH_MAX, UNCHECKED "/%s", dir, d->d_name) < PATH_MAX ? 0
+                                                                                    : -ENAMETOOLONG;
+    }
+    closedir(at);
+    return e;
+}
+
+/* A link that a power cut brings back is only checked again. */
+int orphan_mark_checked(const char *path) { return unlink(path) < 0 ? -errno : 0; }
 
 int orphan_mark_reconciled(const char *dir, const char *name)
 {

@@ -8,7 +8,8 @@
  *   <dir>/orphans/orphan-<epoch>-<first index>-<last index>-<first 16 digits of the last digest>
  *
  * in hex digits, and, once all its events were offered to the cluster again (reconcile.c), to
- * `reconciled-...`. Nothing here removes one.
+ * `reconciled-...`. Nothing here removes one. A file also has a hard link in
+ * <dir>/orphans.unchecked, until the node has looked in it for readers that need a rollback.
  *
  *   version 1  | struct orphan_head, zeros to 4 KiB | records, each to a 4 KiB boundary |
  *   version 2  | struct orphan_head, zeros to 4 KiB | u64 length | pack | u64 length | pack | ... |
@@ -25,6 +26,8 @@
  */
 #ifndef SLUICE_CLUSTER_ORPHAN_H
 #define SLUICE_CLUSTER_ORPHAN_H
+
+#include <limits.h>
 
 #include "cluster/log/log.h"
 #include "cluster/copy/log_keys.h"
@@ -110,6 +113,12 @@ void orphan_reader_close(struct orphan_reader *r);
 /* Does a record set or delete a schema? Then ret has the change. */
 bool orphan_schema_change(const struct log_record *r, const void *payload,
                           sluice_v1_RuleChange *ret);
+
+/* Durably gives the file with this head its link in orphans.unchecked. */
+int orphan_mark_unchecked(const char *dir, const struct orphan_head *h);
+/* Gives the path of one such link. -ENOENT: there is none. Any thread. */
+int orphan_find_unchecked(const char *dir, char ret[PATH_MAX]);
+int orphan_mark_checked(const char *path);
 
 /* All of it was offered again: it has another name from now on. */
 int orphan_mark_reconciled(const char *dir, const char *name);

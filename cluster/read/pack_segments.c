@@ -112,6 +112,7 @@ static int open_copy(struct packed **ret, struct disk *d, const struct segment *
     e = packed_open_archived(&p, d, d->tiers->cache, s->first);
     if (e < 0)
         return e;
+    assert(p->segment->range.first <= s->first && s->first <= p->segment->range.last);
     if (p->segment->range.first != s->first || p->segment->epoch != s->epoch) {
         packed_close(p);
         return -ENOENT;

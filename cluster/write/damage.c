@@ -402,6 +402,7 @@ static int check_first_pack(const struct check *c, uint64_t first, struct log_da
                                         .keep = c->list.n,
                                         .segment_bytes = c->segment_bytes };
 
+    assert(c->list.n > 0 && first < c->list.at[0].first);
     return damage_missing(c->disk, &place, first, c->list.at[0].first - 1, c->list.at, c->buf, ret)
                ?: -EILSEQ;
 }

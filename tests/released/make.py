@@ -19,6 +19,7 @@ the place and bytes of every event). No event in them expires, and they have no 
     skips          groups with a skip, failures and a member's name, one in a checkpoint and one after it
     rollbacks      groups that await a rollback and were told of expired events, in a checkpoint and after it
     fixed          fixed consumers that await a rollback, and groups that have gone back, in a checkpoint and after it
+    returned       three nodes after a failover, with a name that awaits a repeated rollback, also in a checkpoint
     flows          a mapping, events with further members, and a flow with an output, a dead letter and their traces
     gaps           open, recovered and accepted gaps, some of them in a checkpoint and a pack, and others after both
     streams        gaps of streams and rows of feeds, before and after a checkpoint, and a collector's spool
@@ -1152,6 +1153,53 @@ def two_regions(target: str, packed: bool, secret: bool = False, loses_schema: b
     pack("regions", os.path.join(WORK, "regions"), expected, target)
 
 
+def returned(target: str) -> None:
+    cluster = KeptCluster("returned", 6, second_region=4, write=True)
+
+    def run_only(*numbers: int) -> None:
+        for node in cluster.running():
+            node.kill()
+        for n in numbers:
+            cluster[n].launch()
+        for n in numbers:
+            wait_until(cluster[n].answers, "node %d can be asked" % n)
+
+    def send_and_read(node: Node, number: int) -> None:
+        client = sluice.Client("%s:%d" % (node.host, node.port))
+        client.send([{"id": number, "time": time.time_ns(), "symbol": "S", "price": "1", "size": "1"}], source="feed",
+                    durability="quorum")
+        seen: list[int] = []
+        while number not in seen:
+            with contextlib.suppress(sluice.RollbackError):
+                for batch in client.subscribe("fixed", start="first", end="now").batches(wait=0):
+                    seen += [int(str(e.id)) for e in batch]
+                    batch.commit()
+            wait_until(lambda: not any(s["held"] for s in node.json("subscription", "list")), "the reader has left")
+
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    keep_events(cluster[1])
+    send_and_read(cluster[1], 1)
+    cluster.together()
+    run_only(4, 5, 6)
+    cluster[4].cli("cluster", "failover", "--to", "2", "--yes")
+    send_and_read(cluster[4], 2)
+    run_only(1, 2, 3)
+    send_and_read(cluster[1], 3)
+    run_only(1, 2, 3, 4, 5, 6)
+    for n in 1, 2, 3:
+        cluster[n].heard("rollback_repeated")
+    fill_until_checkpoint(cluster.leader())
+    cluster.together()
+    wait_until(lambda: cluster[4].status().checkpoint_index > 0, "node 4 has a checkpoint")
+    expected = {"shares": shares_of(cluster[4])}
+    run_only()
+    for n in 1, 2, 3:
+        shutil.rmtree(cluster[n].home)
+    pack("returned", os.path.join(WORK, "returned"), expected, target)
+
+
 def regions(target: str) -> None:
     two_regions(target, False)
 
@@ -1224,7 +1272,7 @@ def make(target: str, *parts: str) -> None:
                   schema_regions, cluster_commands, requests, streams, wide, homes, grants, unfinished, withdrawn,
                   narrow, groups, skips, rollbacks, fixed, long_list, spilled, reopened, reopened_stream, heartbeats,
                   joining, paused, protocol, dismissed, settled, loads, crashes, schemas, bodies, stripes,
-                  configuration, scores, defaults, summaries):
+                  configuration, scores, defaults, summaries, returned):
         is_special = write in (upgraded, scores, summaries, regions, packed_regions, schema_regions)
         if write.__name__ in parts or (not parts and not is_special):
             write(target)

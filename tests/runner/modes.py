@@ -78,6 +78,7 @@ def quick() -> list[Task]:
     # checkpoints that a node has collected from the archive.
     return [*tasks, *units("release", listed), kinds.runner_tests(),
             simulator("release", "-s 132 -n 1", 1), simulator("release", "-s 52000149 -n 1", 2),
+            simulator("release", "-s 117 -n 1", 2),  # a consumer returns to the lost region after its rollback
             simulator("release", "-s 52002205 -n 1", 2),  # a former member has missed a prune
             simulator("release", "-s 52006425 -n 1", 2),  # a power cut follows the repair of a pack
             simulator("release", "-s 52007993 -n 1", 2),  # a replacement ends in the leader's open segment

@@ -2,7 +2,7 @@
  * failover.c - asks for forced failovers: at any time, in any state, sometimes at two places at
  * once; and after all faults have healed, until every node works again.
  */
-#include "tests/sim/sim.h"
+#include "tests/sim/readers.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -185,6 +185,9 @@ void failover_ask(void)
         return;
     }
     sim.failover_ns = sim.now_ns + between(100 * NS_PER_MS, 8 * NS_PER_S);
+    if (returns_are_in(sim.seed) && sim.failed_over > 0)
+        return;
+    region = returns_are_in(sim.seed) ? 2 : region;
     if (loss_is_declared() && !loss_is_offered() && (sim.cuts_uploads || chance(70))) {
         ask_survivor();
         return;

@@ -7,6 +7,7 @@
 #include <pb_decode.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #define KIND(name) sluice_v1_PositionChange_Kind_##name
 
@@ -304,6 +305,26 @@ static void follow_seek(struct group_state *state, const sluice_v1_NamedPosition
     groups_reach(GROUP_PATH_SEEK);
 }
 
+/* Rule 6. */
+static void expect_repeated(struct group_state *state, const sluice_v1_PositionChange *c)
+{
+    const struct ingestion_id parting = place_of(c);
+
+    if (c->lost_grant_ns <= state->lost_grant_ns)
+        return;
+    state->lost_grant_ns = c->lost_grant_ns;
+    for (struct share_state *s = state->share; s < state->share + group_options.shares; s++) {
+        s->session = s->generation = s->connection = 0;
+        if (s->term >> CLUSTER_EPOCH_SHIFT <= c->results_epoch)
+            continue;
+        s->at = position_is_after(&s->at, &parting) ? parting : s->at;
+        s->began = position_is_after(&s->began, &parting) ? parting : s->began;
+        if (s->rollback_epoch != SHARE_ROLLBACK_AT_POSITION)
+            s->rollback_epoch = MIN(s->rollback_epoch ?: UINT64_MAX, c->results_epoch);
+        s->is_new = false;
+    }
+}
+
 static const struct group_state *follow(const struct group_state *was,
                                         const sluice_v1_NamedPosition *first,
                                         const struct log_record *r, const struct changes *all)
@@ -326,6 +347,8 @@ static const struct group_state *follow(const struct group_state *was,
     }
     if (last->kind == KIND(SKIP))
         add_mark(r, skip_of(last->index, last->slot));
+    if (last->kind == KIND(ROLL_BACK))
+        expect_repeated(state, last);
     if (last->kind == KIND(SEEK))
         follow_seek(state, first, r, &place);
     for (uint32_t k = 0; k < first->shares; k++)

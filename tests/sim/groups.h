@@ -88,6 +88,7 @@ struct share_state {
 
 struct group_state {
     uint64_t seek_index, seek_term; /* of the entry with the last seek, or 0 */
+    uint64_t lost_grant_ns;         /* of the last ROLL_BACK that has had an effect */
     struct share_state share[];
 };
 

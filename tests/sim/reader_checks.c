@@ -162,8 +162,8 @@ void reader_checks_opened(struct program *p, const struct record_source *log)
 }
 
 /* A new run of a named program has to learn of the lost events that earlier runs have got, unless
- * the name is lost, too, or two failovers have competed. Nor can a log know that a program has gone
- * back to the lost region after it was told (design/groups.md#limits). */
+ * the name is lost, too, or two failovers have competed. returns.c checks a program that is back
+ * from the lost region before that region has reported it. */
 static void note_untold(struct program *p, const struct record_source *log)
 {
     const struct history *was = p->read_from, *h = p->log;
@@ -172,14 +172,21 @@ static void note_untold(struct program *p, const struct record_source *log)
         p->named_index = log->last(log->arg);
         p->named_term = h->entry[p->named_index].term;
         p->untold = 0;
+        p->owed_in = NULL;
         return;
     }
-    if (p->after.index != 0 || was == NULL || h->parent != was ||
-        (p->told_in == h && !p->awaits_rollback))
+    if (p->after.index != 0 || was == NULL || h->parent != was)
         return;
     for (uint64_t i = was->committed; i > p->named_index; i--) {
-        if (p->has[i] != 0 && epoch_at(h, i) != epoch_at(was, i) &&
-            epoch_at(h, h->committed) == h->epoch) {
+        if (p->has[i] == 0 || epoch_at(h, i) == epoch_at(was, i) ||
+            epoch_at(h, h->committed) != h->epoch)
+            continue;
+        if (p->has_returned && !p->awaits_rollback) {
+            if (p->owed_in != h)
+                trace("reader %u is back from the lost region, and is owed a rollback", p->number);
+            p->owed = p->lost_grant;
+            p->owed_in = h;
+        } else {
             p->untold = i;
             p->untold_in = h;
         }
@@ -297,6 +304,7 @@ void reader_checks_taken_back(struct program *p, const struct record_source *log
     undo(p, resume);
     p->after = p->taken_back_to = *resume;
     p->untold = 0;
+    p->owed_in = NULL;
     p->has_undone = true;
     reader_checks_complete(p);
     if (sim.reader_twins != twins && end + 1 >= log->first(log->arg))
@@ -313,7 +321,10 @@ void reader_checks_rolled_back(struct program *p, const struct record_source *lo
     if (p->log == p->untold_in && p->untold != 0 && p->untold <= resume->index)
         violation("reader %u is rolled back to " ID ", and keeps entry %" PRIu64, p->number,
                   ID_OF(resume), p->untold);
+    if (position_is_after(&p->after, resume)) /* the rollback is a repeated one */
+        undo(p, resume);
     p->untold = 0;
+    p->owed_in = p->owed_in != p->log ? p->owed_in : NULL;
     p->after = *resume;
     reader_checks_broken(p, log);
     reader_checks_complete(p);

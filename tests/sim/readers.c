@@ -141,10 +141,9 @@ static sluice_v1_PositionChange change_of(const struct program *p, unsigned kind
     return c;
 }
 
-/* Gives changes to a leader of the node's epoch. They may be lost. */
-static void send_changes(const struct program *p, const sluice_v1_PositionChange *c, size_t n)
+void readers_send(const struct sim_node *from, const sluice_v1_PositionChange *c, size_t n)
 {
-    const uint64_t epoch = p->node->c->state.term >> CLUSTER_EPOCH_SHIFT;
+    const uint64_t epoch = from->c->state.term >> CLUSTER_EPOCH_SHIFT;
     uint8_t bytes[2 * POSITIONS_ROOM_MIN + 16];
     const size_t size = positions_encode(epoch, c, &n, bytes, sizeof bytes);
 
@@ -167,15 +166,21 @@ static void move_name(const struct program *p, const struct ingestion_id *to)
     sluice_v1_PositionChange c = change_of(p, KIND(MOVE), to);
 
     c.told_epoch = subscription_told_epoch(p->subscription);
-    send_changes(p, &c, 1);
+    readers_send(p->node, &c, 1);
 }
 
-static void note_told(struct program *p)
+static void note_told(const struct program *p)
 {
-    if (subscription_told_epoch(p->subscription) == 0)
-        return;
-    move_name(p, &(struct ingestion_id){ 0 });
-    p->told_in = p->log;
+    if (subscription_told_epoch(p->subscription) != 0)
+        move_name(p, &(struct ingestion_id){ 0 });
+}
+
+/* A repeated rollback ends the hold, which serve/subscribe/holds.c notices. */
+static bool has_lost_name(const struct program *p)
+{
+    const sluice_v1_NamedPosition *at = positions_find(store_positions(p->node->store), p->name);
+
+    return p->reads && at != NULL && at->lost_grant_ns != p->lost_grant_ns;
 }
 
 /* The hold of a run that has crashed is released for it, since it would last most of a run. */
@@ -191,7 +196,7 @@ static void ask_for_name(struct program *p)
         memcpy(c[n++].holder, was->holder, sizeof was->holder);
     }
     c[n++] = change_of(p, KIND(HOLD), &p->opened);
-    send_changes(p, c, n);
+    readers_send(p->node, c, n);
     p->asked_ns = sim.now_ns;
 }
 
@@ -223,7 +228,8 @@ static void take_error(struct program *p, const struct record_source *log,
     if (error->position[0] != '\0' && ingestion_id_parse(&resume, error->position) < 0)
         violation("reader %u is given the position '%s'", p->number, error->position);
     if (error->code == CODE(TAKEN_BACK) && p->awaits_rollback &&
-        resume.slot == POSITION_RECORD_END && !position_is_after(&p->after, &resume)) {
+        resume.slot == POSITION_RECORD_END &&
+        (p->lost_grant_ns != 0 || !position_is_after(&p->after, &resume))) {
         reader_checks_rolled_back(p, log, &resume);
         note_told(p);
     } else if (error->code == CODE(TAKEN_BACK)) {
@@ -389,6 +395,8 @@ static void wait_for_name(struct program *p, const struct record_source *log)
     code = subscription_resume(p->subscription, log, &name, &error);
     p->reads = true;
     p->awaits_rollback = name.rollback_epoch != 0;
+    p->lost_grant_ns = held->lost_grant_ns;
+    returns_note_grant(p, held);
     if (code == 0 && p->after.index == 0) /* a first position comes with its frame's epoch */
         p->epoch = name.epoch;
     if (code != CODE(NOT_READY))
@@ -402,7 +410,9 @@ static void wait_for_name(struct program *p, const struct record_source *log)
 /* In some runs, a named program that first meets another log has lost its position. */
 static bool restarts_at_failover(const struct program *p, struct sim_node *n)
 {
-    return sim.has_groups && sim.seed % 4 == 3 && p->name[0] != '\0' && p->after.index != 0 &&
+    const bool is_such_run = (sim.has_groups && sim.seed % 4 == 3) || returns_are_in(sim.seed);
+
+    return is_such_run && p->name[0] != '\0' && p->after.index != 0 &&
            p->read_from != history_of(n, n->c->state.term);
 }
 
@@ -423,6 +433,8 @@ static void turn(struct program *p, struct sim_node *n)
         subscribe(p, &log);
     else if (!p->reads && (!has_log || p->history != source_history(n)))
         disconnect(p); /* as serve/subscribe/holds.c refuses it */
+    else if (has_log && has_lost_name(p))
+        disconnect(p);
     else if (!p->reads)
         wait_for_name(p, &log);
     else
@@ -454,6 +466,8 @@ void readers_step(void)
     struct sim_node *n = p->node != NULL ? p->node : &sim.node[between(1, sim.nodes)];
     const uint64_t what = draw(100);
 
+    returns_part_regions();
+    (void)returns_report(n);
     if (sim.now_ns < p->wakes_ns || n->c == NULL || sim.now_ns < n->stopped_ns)
         return;
     if (what < 8) {
@@ -466,7 +480,7 @@ void readers_step(void)
     } else {
         turn(p, n);
     }
-    if (chance(2))
+    if (chance(2) && (p->name[0] == '\0' || !returns_are_in(sim.seed)))
         p->wakes_ns = sim.now_ns + between(100 * NS_PER_MS, 4 * NS_PER_S);
 }
 
@@ -478,23 +492,34 @@ void readers_lost(const struct sim_node *n)
     }
 }
 
+static bool is_owed_rollback(const struct program *p)
+{
+    return p->awaits_rollback && p->owed_in == p->log;
+}
+
 bool readers_finish(void)
 {
     struct member m[CLUSTER_MEMBERS_MAX];
-    struct sim_node *n = newest_members(m) > 0 ? &sim.node[m[0].node] : NULL;
+    const int members = newest_members(m);
+    struct sim_node *n = members > 0 ? &sim.node[m[0].node] : NULL;
     bool all = n != NULL && n->c != NULL;
 
+    for (int i = 0; i < members; i++)
+        all = returns_report(&sim.node[m[i].node]) && all;
+    all = all && cluster_commit_index(n->c) == sim.newest->committed;
     for (unsigned i = 0; i < PROGRAMS && n != NULL && n->c != NULL; i++) {
         struct program *p = &programs[i];
 
         if (p->node != n)
             disconnect(p);
-        if (!p->reads || !reader_checks_has_all(p))
+        if (!p->reads || !reader_checks_has_all(p) || has_lost_name(p) || is_owed_rollback(p))
             turn(p, n);
-        all = all && p->reads && reader_checks_has_all(p);
+        all = all && p->reads && reader_checks_has_all(p) && !is_owed_rollback(p);
     }
-    for (unsigned i = 0; i < PROGRAMS && all; i++)
+    for (unsigned i = 0; i < PROGRAMS && all; i++) {
+        returns_check_end(&programs[i]);
         disconnect(&programs[i]);
+    }
     return all;
 }
 

@@ -21,6 +21,11 @@ static inline uint32_t slots_to(const struct ingestion_id *at, uint64_t index)
     return at->slot < EVENTS_MAX ? (2u << at->slot) - 1 : UINT32_MAX;
 }
 
+/* A lost region has granted a name, at this entry or before it. */
+struct lost_grant {
+    uint64_t index, time_ns;
+};
+
 struct program {
     unsigned number;
     char name[16]; /* empty: it has none */
@@ -35,6 +40,7 @@ struct program {
     struct subscription *subscription;
     bool reads; /* it does not wait for its name */
     char holder[32];
+    uint64_t lost_grant_ns; /* of its name, when it got that */
     uint64_t welcome_epoch, history, asked_ns, clock_ns;
     struct ingestion_id opened; /* where its request would begin */
     struct ingestion_id acked, given, taken_back_to;
@@ -49,8 +55,12 @@ struct program {
     uint64_t named_index, named_term; /* an entry after which its name existed */
     uint64_t untold; /* an earlier run has events of this entry, which are lost in untold_in */
     const struct history *untold_in;
-    const struct history *told_in; /* the last log in which it has shown that it was told */
-    uint64_t checked;              /* it has all of the entries in front of this one */
+    const struct history *granted_in; /* the log of its last grant */
+    bool has_returned;                /* from the log of a failover to the one before it */
+    struct lost_grant lost_grant;     /* its last grant there */
+    struct lost_grant owed;           /* the one with events for which it awaits a rollback, */
+    const struct history *owed_in;    /* in this log */
+    uint64_t checked;                 /* it has all of the entries in front of this one */
     uint32_t has[INDEX_MAX]; /* a bit for each event that it has got, or was told to have missed */
     uint32_t was_hidden[INDEX_MAX]; /* and for each that was withdrawn while this connection read */
 };
@@ -59,6 +69,18 @@ struct program {
 struct record_source readers_source(struct sim_node *n);
 void readers_source_close(void);
 struct ingestion_id readers_event_id(const uint8_t *event, uint32_t bytes);
+/* Gives changes to a leader of the node's epoch. They may be lost. */
+void readers_send(const struct sim_node *from, const sluice_v1_PositionChange *c, size_t n);
+
+/* In these runs, the first failover is the only one, and the lost region does not hear of it until
+ * the faults heal. Named programs never sleep, and lose their position when they change region. */
+static inline bool returns_are_in(uint64_t seed) { return seed < 1000000 && seed % 100 == 17; }
+/* returns.c. Lets a node report the grants that it has set aside. Returns true if it has none left,
+ * or cannot report now. */
+bool returns_report(struct sim_node *n);
+void returns_part_regions(void);
+void returns_note_grant(struct program *p, const sluice_v1_NamedPosition *held);
+void returns_check_end(const struct program *p);
 
 /* The last event of the log up to an entry; index 0: there is none. */
 struct ingestion_id reader_checks_last_event(const struct history *h, uint64_t index);

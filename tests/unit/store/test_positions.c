@@ -264,6 +264,55 @@ static void an_entry_takes_what_fits(void **state)
     assert_int_equal(positions_apply(&p, &record, bytes), -EBADMSG);
 }
 
+static void a_lost_grant_repeats_the_rollback_once(void **state)
+{
+    sluice_v1_PositionChange back = { .kind = KIND(ROLL_BACK),
+                                      .name = "a",
+                                      .epoch = 1,
+                                      .index = 20,
+                                      .results_epoch = 1,
+                                      .lost_grant_ns = 5 };
+    sluice_v1_PositionChange old = { .kind = KIND(HOLD),
+                                     .name = "a",
+                                     .shares = 1,
+                                     .session = 7,
+                                     .holder = "old",
+                                     .keeps_rollbacks = true };
+    sluice_v1_PositionChange new = old;
+    const sluice_v1_NamedPosition *at = p.at;
+
+    (void)state;
+    ask_in(EPOCH, &old);
+    old.kind = KIND(MOVE);
+    old.told_epoch = old.epoch = EPOCH;
+    old.index = 500;
+    ask_in(EPOCH, &old);
+    is_at("a", 7, 500);
+    ask_in(EPOCH, &back);
+    is_at("a", 0, 20);
+    assert_true(at->failed_over && at->rollback_epoch == 1 && at->holder[0] == '\0');
+
+    /* Neither the old connection nor the position that the program brings ends the rollback. */
+    strcpy(new.holder, "new");
+    ask_in(EPOCH, &new);
+    ask_in(EPOCH, &old);
+    new.kind = KIND(MOVE);
+    new.epoch = EPOCH;
+    new.index = 500;
+    ask_in(EPOCH, &new);
+    is_at("a", 7, 20);
+    assert_true(at->failed_over);
+    new.told_epoch = EPOCH;
+    ask_in(EPOCH, &new);
+    assert_false(at->failed_over);
+
+    ask_in(EPOCH, &back); /* from another node */
+    is_at("a", 7, 500);
+    back.lost_grant_ns++; /* from a node with a longer log */
+    ask_in(EPOCH, &back);
+    is_at("a", 0, 20);
+}
+
 #define T(name) cmocka_unit_test_setup(name, set_up)
 
 int main(void)
@@ -274,6 +323,7 @@ int main(void)
         T(places_of_another_epochs_log_change_nothing),
         T(an_operator_moves_what_nobody_reads),
         T(shares_begin_together_and_anew_at_the_earliest),
+        T(a_lost_grant_repeats_the_rollback_once),
         T(there_is_a_limit),
         T(names_are_short_and_plain),
         T(an_entry_takes_what_fits),

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/report.h"
+#include "cluster/failover/orphan.h"
 #include "daemon/state/operate.h"
 #include "ingest/worker_askers.h"
 #include "ingest/xdp/bypass.h"
@@ -102,10 +103,34 @@ static int start_askers(struct pipeline *p)
     return e;
 }
 
+static const struct job_kind rollback_kind = {
+    .name = "rollback",
+    .report = "rollback_failed",
+    .priority = JOB_LOW,
+    .events = JOB_ON_LOG,
+    .pace_ns = NS_PER_S,
+    .retry_ns_min = NS_PER_S,
+    .retry_ns_max = 10 * NS_PER_S,
+    .step = pipeline_rollback_step,
+};
+
+static int start_rollback(struct pipeline *p)
+{
+    char path[PATH_MAX];
+
+    if (p->has_rollback_job || p->config->peer.listen.port == 0 ||
+        orphan_find_unchecked(p->config->data.dir, path) == -ENOENT)
+        return 0;
+    const int e = job_start(&p->keeper[KEEPER_ROLLBACK], &rollback_kind, p);
+
+    p->has_rollback_job = e == 0;
+    return e;
+}
+
 static int keeper_step(void *arg, struct job *j)
 {
     struct pipeline *p = arg;
-    const int asker_error = start_askers(p);
+    const int asker_error = start_askers(p), rollback_error = start_rollback(p);
     bool starts, pushes;
     int e;
 
@@ -131,6 +156,8 @@ static int keeper_step(void *arg, struct job *j)
         return job_fail(j, -ENOMEM,
                         "no thread can be started to match the trades of HTTP bodies: %s",
                         strerror(-asker_error));
+    if (rollback_error < 0)
+        return job_fail(j, -ENOMEM, "the job rollback cannot start: %s", strerror(-rollback_error));
     return e < 0 ? job_fail(j, -ENOMEM, "gaps are not recorded: %s", strerror(-e)) : 0;
 }
 
@@ -188,7 +215,7 @@ int keeper_start(struct pipeline *p)
     int e = 0;
 
     for (unsigned i = 0; e == 0 && i < KEEPER_JOBS; i++) {
-        if ((i != KEEPER_FILES || files_any(p)) &&
+        if (i != KEEPER_ROLLBACK && (i != KEEPER_FILES || files_any(p)) &&
             (i != KEEPER_REMOVALS || removals_are_shared(p->auth)) &&
             (i != KEEPER_HOME || pipeline_home_is_shared(p->config)) &&
             (i != KEEPER_RUNS || p->archiver != NULL || p->table != NULL) &&

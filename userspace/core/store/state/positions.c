@@ -217,12 +217,16 @@ static void hold(const struct applying *a, uint32_t i, uint32_t had,
 static void go_on(const struct applying *a, sluice_v1_NamedPosition *at,
                   const sluice_v1_PositionChange *c)
 {
+    const bool is_overtaken = share_rollback_overtakes(at, a->record, c);
+
     if (at->holder[0] == '\0' || at->session != c->session)
         return;
     if (c->kind == KIND(RELEASE) && strcmp(at->holder, c->holder) == 0)
         memset(at->holder, 0, sizeof at->holder); /* otherwise, it already reads at another node */
     else
         at->renewed_ns = a->record->time_ns;
+    if (is_overtaken)
+        return;
     if (c->keeps_rollbacks)
         share_rollback_note_move(at, a->record, c);
 #ifdef PLANT_POSITION_BACK
@@ -303,11 +307,10 @@ static void apply_change(const struct applying *a, const sluice_v1_PositionChang
         seek_or_remove(a, i, had, c);
         return;
     }
-    if (c->kind == KIND(SKIP)) {
-        if (had != 0)
-            stuck_add_skip(&a->p->at[i], c);
-        return;
-    }
+    if (c->kind == KIND(SKIP) && had != 0)
+        stuck_add_skip(&a->p->at[i], c);
+    if (c->kind == KIND(ROLL_BACK) && had != 0)
+        share_rollback_repeat(&a->p->at[i], a->record, c);
     if (c->session == 0 || c->shares == 0 || c->shares > POSITIONS_SHARES_MAX ||
         c->share >= c->shares)
         return;

@@ -11,9 +11,9 @@
  * POSITIONS_HOLD_NS without that, another program may take over. The members of a consumer group
  * hold shares, too (groups.h).
  *
- * A position only moves forward, with three exceptions: an operator's POSITIONS_SEEK, a group that
- * has begun too late after a failover (share_rollback.h), and a new number of shares. Then all
- * shares begin at the earliest position, so that no event is missed.
+ * A position only moves forward, with three exceptions: an operator's POSITIONS_SEEK, some
+ * rollbacks after a failover (share_rollback.h), and a new number of shares. Then all shares begin
+ * at the earliest position, so that no event is missed.
  *
  * Thread:  one at a time.
  * Memory:  700 KiB.

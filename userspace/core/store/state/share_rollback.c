@@ -4,6 +4,7 @@
 #include "store/state/share_rollback.h"
 
 #include <assert.h>
+#include <string.h>
 
 #include "store/state/stuck.h"
 
@@ -100,4 +101,45 @@ bool share_rollback_note_results(sluice_v1_NamedPosition *at, const struct log_r
         return false;
     share_rollback_await(at, c->results_epoch);
     return true;
+}
+
+/* A rollback that is pending stays as it is, unless it would undo too little. */
+static void go_back(sluice_v1_NamedPosition *at, const struct log_record *r,
+                    const sluice_v1_PositionChange *c)
+{
+    if (at->index > c->index || (at->index == c->index && at->slot > c->slot))
+        position_move(at, r, c);
+    if (at->began_index > c->index || (at->began_index == c->index && at->began_slot > c->slot)) {
+        at->began_index = c->index;
+        at->began_slot = c->slot;
+    }
+    if (at->rollback_epoch > c->results_epoch && at->rollback_epoch != SHARE_ROLLBACK_AT_POSITION)
+        share_rollback_end(at);
+    share_rollback_await(at, c->results_epoch);
+}
+
+/* Each node of the lost region reports the same grants, and only the first report counts. */
+void share_rollback_repeat(sluice_v1_NamedPosition *first, const struct log_record *r,
+                           const sluice_v1_PositionChange *c)
+{
+    if (c->lost_grant_ns <= first->lost_grant_ns)
+        return;
+    for (sluice_v1_NamedPosition *at = first; at < first + first->shares; at++) {
+        at->lost_grant_ns = c->lost_grant_ns;
+        at->session = at->generation = 0;
+        memset(at->holder, 0, sizeof at->holder);
+        /* A share that has not been used since the failover gets its rollback by rule 1. */
+        if (at->term >> CLUSTER_EPOCH_SHIFT > c->results_epoch)
+            go_back(at, r, c);
+    }
+}
+
+/* The consumer keeps its session and its position when it connects again. So the change may be one
+ * of its earlier connection, or acknowledge the position that it has brought. */
+bool share_rollback_overtakes(const sluice_v1_NamedPosition *at, const struct log_record *r,
+                              const sluice_v1_PositionChange *c)
+{
+    return at->lost_grant_ns != 0 && at->failed_over &&
+           (strcmp(at->holder, c->holder) != 0 ||
+            (c->epoch == epoch_of(r) && c->told_epoch != epoch_of(r)));
 }

@@ -34,5 +34,11 @@ void share_rollback_note_move(sluice_v1_NamedPosition *at, const struct log_reco
  * not know of. */
 bool share_rollback_note_results(sluice_v1_NamedPosition *at, const struct log_record *r,
                                  const sluice_v1_PositionChange *c);
+/* Rule 6, for a ROLL_BACK. */
+void share_rollback_repeat(sluice_v1_NamedPosition *first, const struct log_record *r,
+                           const sluice_v1_PositionChange *c);
+/* Rule 6: was a fixed consumer's MOVE or RELEASE made before it knew of the repeated rollback? */
+bool share_rollback_overtakes(const sluice_v1_NamedPosition *at, const struct log_record *r,
+                              const sluice_v1_PositionChange *c);
 
 #endif

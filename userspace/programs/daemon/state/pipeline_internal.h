@@ -85,6 +85,7 @@ enum {
     KEEPER_RUNS,
     KEEPER_ZONE,
     KEEPER_CRASHES,
+    KEEPER_ROLLBACK,
     KEEPER_JOBS
 };
 
@@ -167,6 +168,7 @@ struct pipeline {
     _Atomic uint64_t log_events_before;
     uint64_t started_ns; /* monotonic */
     struct job keeper[KEEPER_JOBS];
+    bool has_rollback_job; /* the keeper has started it */
     sluice_v1_Homes homes; /* the job `home` changes it, on the cluster thread */
     struct pipeline_runs runs;
     bool begun;                         /* with policy_lock */
@@ -222,6 +224,9 @@ void keeper_close_ledger(struct pipeline *p);
 
 /* pipeline_founders.c. The step of a job; arg is the pipeline. */
 int pipeline_founders_step(void *arg, struct job *j);
+
+/* pipeline_rollback.c. The keeper starts its job once the node has set entries aside. */
+int pipeline_rollback_step(void *arg, struct job *j);
 
 /* pipeline_zone.c. The job of pipeline_zone_copy.c runs if time.zone is to become the setting. */
 bool pipeline_zone_is_copied(const struct config *config);

@@ -29,6 +29,7 @@ void fixed_rollback_plan(struct fixed_rollback *ret, const struct record_source 
     const struct ingestion_id last = { parting.epoch, parting.index, POSITION_RECORD_END - 1 };
 
     ret->is_known = reader->after.index != 0 &&
+                    (!reader->has_lost_grant || reader->after.epoch <= epoch) &&
                     (reader->after_epoch <= epoch || position_is_after(&reader->after, &last));
 #ifdef PLANT_FIXED_NOT_TOLD
     ret->is_known = true;

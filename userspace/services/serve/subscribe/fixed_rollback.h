@@ -25,6 +25,7 @@ struct fixed_reader {
     struct ingestion_id stored; /* the share's position */
     struct ingestion_id after;  /* the consumer's own, which is valid; index 0: it has none */
     uint64_t after_epoch;
+    bool has_lost_grant; /* so a position of a later epoch does not show that it has been told */
 };
 
 /* Lets a follower that has been started end at the parting. Changes *fault if the log cannot tell

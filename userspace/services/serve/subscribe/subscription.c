@@ -280,7 +280,8 @@ unsigned subscription_resume(struct subscription *s, const struct record_source 
                              const struct subscription_name *name, sluice_v1_Error *ret_error)
 {
     const struct ingestion_id after = s->has_after ? s->begun : (struct ingestion_id){ 0 };
-    const struct fixed_reader reader = { name->rollback_epoch, name->at, after, s->after_epoch };
+    const struct fixed_reader reader = { name->rollback_epoch, name->at, after, s->after_epoch,
+                                         name->has_lost_grant };
 
     s->follower.name.epoch = MAX(s->follower.name.epoch, name->epoch); /* a failover meanwhile */
     start_at_name(s, log, name);

@@ -47,6 +47,7 @@ struct subscription_name {
     bool is_new;             /* this request has made the name */
     uint64_t rollback_epoch; /* it awaits a rollback from the end of this epoch, or 0 */
     uint64_t epoch;          /* of the entry that gave the program the name, or an earlier one */
+    bool has_lost_grant;     /* its rollback may be a repeated one */
 };
 
 static inline struct subscription_name subscription_name_of(const sluice_v1_NamedPosition *held)
@@ -55,7 +56,8 @@ static inline struct subscription_name subscription_name_of(const sluice_v1_Name
                                        .continued = held->continued,
                                        .is_new = held->moved_ns == held->renewed_ns,
                                        .rollback_epoch = share_rollback_epoch(held, 1),
-                                       .epoch = held->term >> CLUSTER_EPOCH_SHIFT };
+                                       .epoch = held->term >> CLUSTER_EPOCH_SHIFT,
+                                       .has_lost_grant = held->lost_grant_ns != 0 };
 }
 
 /* A subscription with a name calls this once, before it is filled. It then begins where the cluster
