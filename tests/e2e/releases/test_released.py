@@ -360,6 +360,24 @@ def test_fixed(commit: str, has_checkpoint: bool) -> None:
         expect(all(share.rollback for share in given[0].granted), "the group's rollback")
 
 
+@released("returned.tar.xz")
+@pytest.mark.parametrize("has_checkpoint", [True, False])
+def test_returned(commit: str, has_checkpoint: bool) -> None:
+    """a consumer that has returned to the lost region gets its second rollback"""
+    home, expected = unpacked(commit, "returned")
+    region = [kept_node(os.path.join(home, str(n)), n) for n in (4, 5, 6)]
+    node = region[0]
+    if not has_checkpoint:
+        shutil.rmtree(os.path.join(node.data, "checkpoint"))
+    for member in region:
+        member.start()
+    expect(not has_checkpoint or node.status().checkpoint_index > 0, "it has not read its checkpoint")
+    node.insist("query", "--count", "--barrier")
+    expect_equal(shares_of(node), expected["shares"], "the shares")
+    with pytest.raises(sluice.RollbackError):
+        next(iter(sluice.Client("%s:%d" % (node.host, node.port)).subscribe("fixed", end="now")))
+
+
 @released("rules.tar.xz")
 def test_rules(commit):
     """rules, an alarm and dead letters come from a checkpoint, or from the log alone, and the rules continue"""
