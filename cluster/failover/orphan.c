@@ -33,7 +33,6 @@
 #define OPEN           "orphan-"
 #define DONE           "reconciled-"
 #define NEW            "new"
-#define UNCHECKED      "%s/orphans.unchecked"
 
 static int path_of(const char *dir, const char *name, char ret[PATH_MAX])
 {
@@ -725,44 +724,71 @@ int orphan_keys_each(const char *dir, log_keys_fn each, void *arg)
     return e;
 }
 
+static int mark_of(const char *dir, const char *name, char ret[PATH_MAX])
+{
+    return snprintf(ret, PATH_MAX, "%s/orphans.unchecked/%s", dir, name) < PATH_MAX ? 0
+                                                                                    : -ENAMETOOLONG;
+}
+
 int orphan_mark_unchecked(const char *dir, const struct orphan_head *h)
 {
-    char name[ORPHAN_NAME_BYTES], from[PATH_MAX], folder[PATH_MAX], to[PATH_MAX];
-    int e;
+    char name[ORPHAN_NAME_BYTES], folder[PATH_MAX], path[PATH_MAX];
+    int file, e;
 
     assert(h->magic == ORPHAN_MAGIC && h->crc == head_crc(h)); /* the file is complete */
     name_of(h, name);
-    if (path_of(dir, name, from) < 0 || snprintf(folder, PATH_MAX, UNCHECKED, dir) >= PATH_MAX ||
-        snprintf(to, PATH_MAX, "%s/%s", folder, name) >= PATH_MAX)
-        return -ENAMETOOLONG;
-    if ((mkdir(folder, 0700) < 0 && errno != EEXIST) || (link(from, to) < 0 && errno != EEXIST))
+    e = mark_of(dir, "", folder) ?: mark_of(dir, name, path);
+    if (e < 0)
+        return e;
+    if (mkdir(folder, 0700) < 0 && errno != EEXIST)
         return -errno;
+    file = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (file < 0)
+        return -errno;
+    close(file);
     e = file_sync_path(AT_FDCWD, dir);
     return e < 0 && e != -EACCES ? e : file_sync_path(AT_FDCWD, folder);
 }
 
-int orphan_find_unchecked(const char *dir, char ret[PATH_MAX])
+int orphan_find_unchecked(const char *dir, char ret[ORPHAN_NAME_BYTES])
 {
+    char folder[PATH_MAX];
     const struct dirent *d;
     DIR *at;
-    int e = -ENOENT;
+    int e = mark_of(dir, "", folder);
 
-    if (snprintf(ret, PATH_MAX, UNCHECKED, dir) >= PATH_MAX)
-        return -ENAMETOOLONG;
-    at = opendir(ret);
+    if (e < 0)
+        return e;
+    at = opendir(folder);
     if (at == NULL)
         return -errno;
-    while (e == -ENOENT && (d = readdir(at)) != NULL) {
-        if (strncmp(d->d_name, OPEN, strlen(OPEN)) == 0)
-            e = snprintf(ret, PATH_MAX, UNCHECKED "/%s", dir, d->d_name) < PATH_MAX ? 0
-                                                                                    : -ENAMETOOLONG;
+    for (e = -ENOENT; e < 0 && (d = readdir(at)) != NULL;) {
+        if (strncmp(d->d_name, OPEN, strlen(OPEN)) != 0 || strlen(d->d_name) >= ORPHAN_NAME_BYTES)
+            continue;
+        memcpy(ret, d->d_name, strlen(d->d_name) + 1);
+        e = 0;
     }
     closedir(at);
     return e;
 }
 
-/* A link that a power cut brings back is only checked again. */
-int orphan_mark_checked(const char *path) { return unlink(path) < 0 ? -errno : 0; }
+int orphan_reader_open_unchecked(struct orphan_reader **ret, const char *dir, const char *name)
+{
+    char done[ORPHAN_NAME_BYTES + sizeof DONE];
+    const int e = orphan_reader_open(ret, dir, name);
+
+    assert(strncmp(name, OPEN, strlen(OPEN)) == 0);
+    snprintf(done, sizeof done, DONE "%s", name + strlen(OPEN));
+    return e == -ENOENT ? orphan_reader_open(ret, dir, done) : e;
+}
+
+/* A mark that a power cut brings back only causes another check. */
+int orphan_mark_checked(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+
+    return mark_of(dir, name, path) ?: file_remove(AT_FDCWD, path);
+}
 
 int orphan_mark_reconciled(const char *dir, const char *name)
 {

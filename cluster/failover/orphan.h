@@ -8,8 +8,8 @@
  *   <dir>/orphans/orphan-<epoch>-<first index>-<last index>-<first 16 digits of the last digest>
  *
  * in hex digits, and, once all its events were offered to the cluster again (reconcile.c), to
- * `reconciled-...`. Nothing here removes one. A file also has a hard link in
- * <dir>/orphans.unchecked, until the node has looked in it for readers that need a rollback.
+ * `reconciled-...`. Nothing here removes one. An empty file of the same name in
+ * <dir>/orphans.unchecked marks it until the node has looked in it for readers to roll back.
  *
  *   version 1  | struct orphan_head, zeros to 4 KiB | records, each to a 4 KiB boundary |
  *   version 2  | struct orphan_head, zeros to 4 KiB | u64 length | pack | u64 length | pack | ... |
@@ -26,8 +26,6 @@
  */
 #ifndef SLUICE_CLUSTER_ORPHAN_H
 #define SLUICE_CLUSTER_ORPHAN_H
-
-#include <limits.h>
 
 #include "cluster/log/log.h"
 #include "cluster/copy/log_keys.h"
@@ -114,11 +112,13 @@ void orphan_reader_close(struct orphan_reader *r);
 bool orphan_schema_change(const struct log_record *r, const void *payload,
                           sluice_v1_RuleChange *ret);
 
-/* Durably gives the file with this head its link in orphans.unchecked. */
+/* Durably marks the file with this head in orphans.unchecked. */
 int orphan_mark_unchecked(const char *dir, const struct orphan_head *h);
-/* Gives the path of one such link. -ENOENT: there is none. Any thread. */
-int orphan_find_unchecked(const char *dir, char ret[PATH_MAX]);
-int orphan_mark_checked(const char *path);
+/* Gives the name of one such file. -ENOENT: there is none. Any thread. */
+int orphan_find_unchecked(const char *dir, char ret[ORPHAN_NAME_BYTES]);
+/* Opens that file, also if it has been reconciled since. */
+int orphan_reader_open_unchecked(struct orphan_reader **ret, const char *dir, const char *name);
+int orphan_mark_checked(const char *dir, const char *name);
 
 /* All of it was offered again: it has another name from now on. */
 int orphan_mark_reconciled(const char *dir, const char *name);

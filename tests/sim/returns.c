@@ -43,17 +43,17 @@ bool returns_report(struct sim_node *n)
 {
     const struct record_source log = readers_source(n);
     struct lost_grants g;
-    char path[PATH_MAX];
+    char name[ORPHAN_NAME_BYTES];
     bool is_done = true;
 
     if (n->c == NULL || !n->opened || n->c->fenced || n->epoch == 1 ||
-        orphan_find_unchecked(n->dir, path) == -ENOENT)
+        orphan_find_unchecked(n->dir, name) == -ENOENT)
         return true;
     if (sim.now_ns < MAX(report_ns[number_of(n)], n->stopped_ns))
         return false;
     report_ns[number_of(n)] = sim.now_ns + AGAIN_NS;
     machine_enter(n);
-    is_done = lost_grants_find(&g, path, &log) == 0 && g.epoch == n->epoch;
+    is_done = lost_grants_find(&g, n->dir, name, &log) == 0 && g.epoch == n->epoch;
     readers_source_close();
     for (size_t i = 0; is_done && i < g.n; i++) {
         is_done = is_applied(n, &g.change[i]);
@@ -63,8 +63,8 @@ bool returns_report(struct sim_node *n)
         readers_send(n, &g.change[i], 1);
     }
     free(g.change);
-    if (is_done && orphan_mark_checked(path) < 0)
-        violation("node %u cannot remove %s", number_of(n), path);
+    if (is_done && orphan_mark_checked(n->dir, name) < 0)
+        violation("node %u cannot remove the mark of %s", number_of(n), name);
     return false;
 }
 

@@ -116,10 +116,10 @@ static const struct job_kind rollback_kind = {
 
 static int start_rollback(struct pipeline *p)
 {
-    char path[PATH_MAX];
+    char name[ORPHAN_NAME_BYTES];
 
     if (p->has_rollback_job || p->config->peer.listen.port == 0 ||
-        orphan_find_unchecked(p->config->data.dir, path) == -ENOENT)
+        orphan_find_unchecked(p->config->data.dir, name) == -ENOENT)
         return 0;
     const int e = job_start(&p->keeper[KEEPER_ROLLBACK], &rollback_kind, p);
 

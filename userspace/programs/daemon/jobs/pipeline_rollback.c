@@ -15,7 +15,7 @@
 #include "serve/subscribe/holds.h"
 #include "serve/subscribe/lost_grants.h"
 
-static int find_grants(struct pipeline *p, const char *path, struct lost_grants *ret)
+static int find_grants(struct pipeline *p, const char *name, struct lost_grants *ret)
 {
     struct committed *committed;
     int e = committed_open(&committed, p->cluster, p->store, p->log_dir);
@@ -24,7 +24,7 @@ static int find_grants(struct pipeline *p, const char *path, struct lost_grants 
         return e;
     const struct record_source log = committed_source(committed, pipeline_type_names, p);
 
-    e = lost_grants_find(ret, path, &log);
+    e = lost_grants_find(ret, p->config->data.dir, name, &log);
     committed_close(committed);
     return e;
 }
@@ -54,22 +54,22 @@ int pipeline_rollback_step(void *arg, struct job *j)
 {
     struct pipeline *p = arg;
     struct lost_grants g = { 0 };
-    char path[PATH_MAX];
-    int e = orphan_find_unchecked(p->config->data.dir, path);
+    char name[ORPHAN_NAME_BYTES] = "orphans";
+    int e = orphan_find_unchecked(p->config->data.dir, name);
 
     if (e == -ENOENT || !cluster_writes(p->cluster, PEER_VERSION_CRASHES))
         return 0;
-    e = e ?: find_grants(p, path, &g);
+    e = e ?: find_grants(p, name, &g);
     if (e == -EAGAIN)
         e = job_fail(j, e, "this node's log does not show the failover yet");
     else if (e < 0)
-        e = job_fail(j, e, "%s: %s", path, tiers_strerror(e));
+        e = job_fail(j, e, "%s: %s", name, tiers_strerror(e));
     else
-        e = write_grants(p, j, &g) ?: orphan_mark_checked(path);
+        e = write_grants(p, j, &g) ?: orphan_mark_checked(p->config->data.dir, name);
     if (e == 0 && g.doubt != NULL)
         report_warn("rollback_unknown",
-                    "%s cannot show whether readers have returned to the lost region: %s",
-                    strrchr(path, '/') + 1, g.doubt);
+                    "%s cannot show whether readers have returned to the lost region: %s", name,
+                    g.doubt);
     free(g.change);
     return e < 0 ? e : 1;
 }

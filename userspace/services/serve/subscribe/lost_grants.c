@@ -86,7 +86,8 @@ static int note_record(struct search *s, const struct log_record *r, const void 
     return s->lacks_memory ? -ENOMEM : 0;
 }
 
-int lost_grants_find(struct lost_grants *ret, const char *path, const struct record_source *log)
+int lost_grants_find(struct lost_grants *ret, const char *dir, const char *name,
+                     const struct record_source *log)
 {
     struct search s = { .found = ret };
     struct orphan_reader *file = NULL;
@@ -95,7 +96,8 @@ int lost_grants_find(struct lost_grants *ret, const char *path, const struct rec
     int e = 0, got;
 
     *ret = (struct lost_grants){ 0 };
-    got = orphan_reader_open(&file, NULL, path) ?: orphan_reader_next(file, &record, &payload);
+    got = orphan_reader_open_unchecked(&file, dir, name)
+              ?: orphan_reader_next(file, &record, &payload);
     if (got == 1)
         e = find_failover(&s, record.term >> CLUSTER_EPOCH_SHIFT, log);
     /* Most files end before the failover, and need not be read. */
@@ -104,7 +106,8 @@ int lost_grants_find(struct lost_grants *ret, const char *path, const struct rec
         got = orphan_reader_next(file, &record, &payload);
     }
     orphan_reader_close(file);
-    if (got == -EILSEQ)
-        ret->doubt = "the file is damaged";
-    return got < 0 && got != -EILSEQ ? got : e;
+    if (got != -EILSEQ && got != -ENOENT)
+        return got < 0 ? got : e;
+    ret->doubt = got == -EILSEQ ? "the file is damaged" : "the file was moved away";
+    return e;
 }

@@ -20,7 +20,8 @@ struct lost_grants {
     const char *doubt; /* why names may be missing for good, or NULL */
 };
 
-/* path: of an orphan file. */
-int lost_grants_find(struct lost_grants *ret, const char *path, const struct record_source *log);
+/* dir: the data directory. name: from orphan_find_unchecked(). */
+int lost_grants_find(struct lost_grants *ret, const char *dir, const char *name,
+                     const struct record_source *log);
 
 #endif
