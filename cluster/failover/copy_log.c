@@ -184,8 +184,12 @@ static int set_aside_turn(struct cluster *c, uint64_t now_ns)
         e = orphan_write(c);
     else if (e == 1) /* an earlier attempt has set them aside */
         e = 0;
-    if (e == 0)
-        e = orphan_mark_unchecked(c->config.dir, &r->orphan.head);
+    if (e == 0) {
+        char name[ORPHAN_NAME_BYTES];
+
+        orphan_name(&r->orphan.head, name);
+        e = orphan_mark_unchecked(c->config.dir, name);
+    }
     if (e == -ENOSPC || e == -EDQUOT) {
         cluster_note(r->note, "recovery",
                      "fenced: no room to set aside the entries from %" PRIu64 " on", c->shared + 1);

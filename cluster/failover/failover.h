@@ -8,6 +8,7 @@
  *   copy_log.c          its log becomes another node's
  *   rewind.c            freed records come back from the bucket, if the logs part before them
  *   orphan.c            entries that are not in that log, in files of their own (orphan.h)
+ *   orphan_unchecked.c  marks those files until they are searched for readers to roll back
  *   reconcile.c         offers the events in such files to the cluster again
  *   reconcile_read.c    joins their records into large blocks for that
  *

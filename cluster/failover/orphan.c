@@ -30,8 +30,8 @@
 
 #define TURN_BYTES     (4u << 20)
 #define PACK_BYTES_MAX (4 * TURN_BYTES) /* far more than records that do not compress */
-#define OPEN           "orphan-"
-#define DONE           "reconciled-"
+#define OPEN           ORPHAN_PREFIX
+#define DONE           ORPHAN_PREFIX_RECONCILED
 #define NEW            "new"
 
 static int path_of(const char *dir, const char *name, char ret[PATH_MAX])
@@ -90,7 +90,7 @@ static struct keyring *ring_of(const struct orphan_head *h)
 /* --- setting aside ------------------------------------------------------------------------------
  */
 
-static void name_of(const struct orphan_head *h, char ret[ORPHAN_NAME_BYTES])
+void orphan_name(const struct orphan_head *h, char ret[ORPHAN_NAME_BYTES])
 {
     char half[SHA256_BYTES + 1];
 
@@ -109,7 +109,7 @@ static bool is_there(struct cluster *c, const struct orphan_head *wanted, struct
 
     assert(h.last == log_last_index(c->log));
     log_digest(c->log, h.after);
-    name_of(&h, name);
+    orphan_name(&h, name);
     if (path_of(c->config.dir, name, path) < 0)
         return false;
     fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -197,7 +197,7 @@ static int finish(struct cluster *c)
     e = file_write(o->file, page, sizeof page, 0);
     if (e == 0 && fsync(o->file) < 0)
         e = -errno;
-    name_of(&o->head, name);
+    orphan_name(&o->head, name);
     if (e == 0)
         e = path_of(c->config.dir, NEW, from);
     if (e == 0)
@@ -637,7 +637,7 @@ void orphan_reader_name(const struct orphan_reader *r, const struct log_record *
     assert(last->index + 1 == r->next);
     memcpy(h.after, is_within_frame ? r->record[r->next - r->frame->range.first].before : r->digest,
            SHA256_BYTES);
-    name_of(&h, ret);
+    orphan_name(&h, ret);
 }
 
 const struct orphan_head *orphan_reader_head(const struct orphan_reader *r) { return &r->head; }
@@ -722,72 +722,6 @@ int orphan_keys_each(const char *dir, log_keys_fn each, void *arg)
     }
     free(file);
     return e;
-}
-
-static int mark_of(const char *dir, const char *name, char ret[PATH_MAX])
-{
-    return snprintf(ret, PATH_MAX, "%s/orphans.unchecked/%s", dir, name) < PATH_MAX ? 0
-                                                                                    : -ENAMETOOLONG;
-}
-
-int orphan_mark_unchecked(const char *dir, const struct orphan_head *h)
-{
-    char name[ORPHAN_NAME_BYTES], folder[PATH_MAX], path[PATH_MAX];
-    int file, e;
-
-    assert(h->magic == ORPHAN_MAGIC && h->crc == head_crc(h)); /* the file is complete */
-    name_of(h, name);
-    e = mark_of(dir, "", folder) ?: mark_of(dir, name, path);
-    if (e < 0)
-        return e;
-    if (mkdir(folder, 0700) < 0 && errno != EEXIST)
-        return -errno;
-    file = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    if (file < 0)
-        return -errno;
-    close(file);
-    e = file_sync_path(AT_FDCWD, dir);
-    return e < 0 && e != -EACCES ? e : file_sync_path(AT_FDCWD, folder);
-}
-
-int orphan_find_unchecked(const char *dir, char ret[ORPHAN_NAME_BYTES])
-{
-    char folder[PATH_MAX];
-    const struct dirent *d;
-    DIR *at;
-    int e = mark_of(dir, "", folder);
-
-    if (e < 0)
-        return e;
-    at = opendir(folder);
-    if (at == NULL)
-        return -errno;
-    for (e = -ENOENT; e < 0 && (d = readdir(at)) != NULL;) {
-        if (strncmp(d->d_name, OPEN, strlen(OPEN)) != 0 || strlen(d->d_name) >= ORPHAN_NAME_BYTES)
-            continue;
-        memcpy(ret, d->d_name, strlen(d->d_name) + 1);
-        e = 0;
-    }
-    closedir(at);
-    return e;
-}
-
-int orphan_reader_open_unchecked(struct orphan_reader **ret, const char *dir, const char *name)
-{
-    char done[ORPHAN_NAME_BYTES + sizeof DONE];
-    const int e = orphan_reader_open(ret, dir, name);
-
-    assert(strncmp(name, OPEN, strlen(OPEN)) == 0);
-    snprintf(done, sizeof done, DONE "%s", name + strlen(OPEN));
-    return e == -ENOENT ? orphan_reader_open(ret, dir, done) : e;
-}
-
-/* A mark that a power cut brings back only causes another check. */
-int orphan_mark_checked(const char *dir, const char *name)
-{
-    char path[PATH_MAX];
-
-    return mark_of(dir, name, path) ?: file_remove(AT_FDCWD, path);
 }
 
 int orphan_mark_reconciled(const char *dir, const char *name)

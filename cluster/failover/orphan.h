@@ -35,6 +35,8 @@
 #define ORPHAN_VERSION           1u
 #define ORPHAN_VERSION_PACKED    2u
 #define ORPHAN_VERSION_ENCRYPTED 3u
+#define ORPHAN_PREFIX            "orphan-"
+#define ORPHAN_PREFIX_RECONCILED "reconciled-"
 #define ORPHAN_NAME_BYTES        96u
 #define ORPHANS_MAX              256u /* files that are listed */
 
@@ -112,8 +114,10 @@ void orphan_reader_close(struct orphan_reader *r);
 bool orphan_schema_change(const struct log_record *r, const void *payload,
                           sluice_v1_RuleChange *ret);
 
-/* Durably marks the file with this head in orphans.unchecked. */
-int orphan_mark_unchecked(const char *dir, const struct orphan_head *h);
+void orphan_name(const struct orphan_head *h, char ret[ORPHAN_NAME_BYTES]);
+
+/* Durably marks the file in orphans.unchecked. */
+int orphan_mark_unchecked(const char *dir, const char *name);
 /* Gives the name of one such file. -ENOENT: there is none. Any thread. */
 int orphan_find_unchecked(const char *dir, char ret[ORPHAN_NAME_BYTES]);
 /* Opens that file, also if it has been reconciled since. */
