@@ -17,7 +17,7 @@
 #define PARTS           4u     /* of a message that was refused */
 #define SETTLE_MS       250u   /* for the exchange's further replies to the same message */
 #define CLOSE_MS        2000u  /* a connection that ends so soon after a message ends for it */
-#define LISTED_MS       2000u /* for a stream that a list lacks, in case that list was old */
+#define LISTED_MS       2000u  /* for a stream that a list lacks, in case that list was old */
 #define REFUSED_MS      1000u  /* until a refused symbol is first tried again */
 #define CLOSED_MS       15000u /* the same if the attempt takes a new connection */
 
