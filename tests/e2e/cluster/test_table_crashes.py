@@ -123,5 +123,6 @@ def test_a_single_node_records_its_crashes_after_the_start() -> None:
         node.start()
         send(node, "fourth")
         expect_stopped(node, 3 * EVENTS)
+        expect(b"sluice table resume" in node.cli("table", "rebuild", code=4).stderr, "the refusal of a rebuild")
         node.cli("table", "resume")
         expect_table(node, 4 * EVENTS)

@@ -409,6 +409,9 @@ int table_answer(struct table *t, const sluice_v1_TableRequest *request,
     pthread_mutex_unlock(&t->job.thread.lock);
     if (e < 0 || request->kind >= sluice_v1_TableRequest_Kind_VERIFY)
         return e;
+    if (request->kind == sluice_v1_TableRequest_Kind_REBUILD &&
+        ret->status.crashes == SETTINGS_CRASHES_MAX)
+        return text_fail(why, BUCKET_WHY_BYTES, -EPERM, "%.400s", ret->status.problem);
     if (request->kind == sluice_v1_TableRequest_Kind_REBUILD && (e = table_check_fence(t, why)) < 0)
         return e;
     e = table_access_open(&a, t, why);
