@@ -36,6 +36,10 @@ def with_table(name: str) -> Cluster:
     return cluster
 
 
+def crashes(node: Node) -> int:
+    return int(node.json("table", "status", code=None)["crashes"])
+
+
 def problems(node: Node) -> dict[str, str]:
     return {p["code"]: p["severity"] for p in node.json("status", code=None)["problems"]}
 
@@ -53,7 +57,7 @@ def test_two_crashes_stop_the_table_until_it_is_resumed() -> None:
     cluster = with_table("twice")
     leader = cluster[1]
     crash(cluster[3])
-    expect_equal(leader.status().table.crashes, 1, "the crashes that the dying node has reported")
+    wait_until(lambda: crashes(leader) == 1, "the dying node has reported its crash")
     wait_until(lambda: "another crash could cost the quorum" in leader.status().table.problem, "no node writes")
     send(leader, "second")
     leader.cli("wait", "--for", "table", "--timeout", "2", code=1)
@@ -76,7 +80,7 @@ def test_two_crashes_stop_the_table_until_it_is_resumed() -> None:
     follower.insist("table", "resume")
     expect_table(follower, 3 * EVENTS)
     expect("table_stopped" not in problems(follower), "the problem stays")
-    expect_equal(follower.json("table", "status")["crashes"], 0, "the crashes")
+    expect_equal(crashes(follower), 0, "the crashes")
     cluster.stop()
 
 
@@ -89,7 +93,7 @@ def test_kills_and_other_faults_do_not_count() -> None:
         expect_table(cluster.leader(), sends * EVENTS)  # while that voter is down
         writer.start()
         cluster.healthy()
-    expect_equal([node.status().table.crashes for node in cluster], [0, 0, 0], "the crashes")
+    expect_equal([crashes(node) for node in cluster], [0, 0, 0], "the crashes")
     cluster.stop()
 
 
@@ -115,7 +119,7 @@ def test_a_single_node_records_its_crashes_after_the_start() -> None:
         wait_until(lambda: not mark.exists(), "the mark is recorded again")
         send(node, "third")
         expect_table(node, 3 * EVENTS)
-        expect_equal(node.status().table.crashes, 1, "the crashes")
+        expect_equal(crashes(node), 1, "the crashes")
 
         hold(node, "crashes")
         crash(node)

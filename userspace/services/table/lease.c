@@ -94,7 +94,7 @@ static void make_offer(const struct lease *l, const struct cluster_status *node,
         return;
     ret->place = node->state == CLUSTER_LEADER || (node->lag_ns < LAG_NS && !stalls) ? r->place : 0;
     ret->has_seen = r->has_seen;
-    ret->has_crashed = r->status.crashes > 0;
+    ret->has_crashed = r->has_crashed;
     if (!r->has_written || r->term != node->term)
         return;
     ret->needs = r->needs;
@@ -225,8 +225,7 @@ static bool is_same(const struct lease_report *a, const struct lease_report *b)
     return a->term == b->term && a->history == b->history && a->place == b->place &&
            a->has_seen == b->has_seen && a->fails == b->fails && a->has_written == b->has_written &&
            a->status.version == b->status.version && a->status.rebuilds == b->status.rebuilds &&
-           a->status.crashes == b->status.crashes &&
-           strcmp(a->status.problem, b->status.problem) == 0;
+           a->has_crashed == b->has_crashed && strcmp(a->status.problem, b->status.problem) == 0;
 }
 
 void lease_end_step(struct lease *l, const struct lease_report *report)

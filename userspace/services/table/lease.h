@@ -16,9 +16,9 @@
 /* The job `table` reports this state to the leader with each offer. */
 struct lease_report {
     uint64_t term, history; /* for which the rest holds */
-    uint64_t place;         /* as in sluice.v1.TableOffer, like the next three */
+    uint64_t place;         /* as in sluice.v1.TableOffer, like the next four */
     uint64_t needs;
-    bool has_seen, fails;
+    bool has_seen, has_crashed, fails;
     bool has_written;             /* in its last step, so the status is a writer's */
     sluice_v1_TableStatus status; /* with behind_ns as the Unix time since when it is behind */
 };

@@ -393,6 +393,7 @@ static void end_step(struct table *t, const struct writer_moment *moment, bool m
                               .history = moment->history,
                               .needs = t->figures.is_loaded ? t->needs : 0,
                               .has_seen = t->had_table,
+                              .has_crashed = t->crashes.n > 0,
                               .has_written = t->answer.writer == t->config.config->node.id };
 
     if (may_write && (has_indexed_once(t) || t->leads))

@@ -44,6 +44,8 @@ void table_wake(struct table *t);
 
 /* Does not ask the bucket, so only the leader knows the table's figures. */
 void table_status(struct table *t, sluice_v1_TableStatus *ret);
+/* Has its writer crashed so often that no node writes it? */
+bool table_is_stopped(struct table *t);
 /* May wait for the bucket. Returns 0, or a negative errno with a sentence. */
 int table_answer(struct table *t, const sluice_v1_TableRequest *request,
                  sluice_v1_TableResponse *ret, char why[BUCKET_WHY_BYTES]);

@@ -88,8 +88,7 @@ void table_put_writer(const struct table *t, sluice_v1_TableStatus *s)
                                   .commits = f->commits,
                                   .written_bytes = f->written_bytes,
                                   .failures = f->failures,
-                                  .overtaken_entries = f->overtaken,
-                                  .crashes = (uint32_t)t->crashes.n };
+                                  .overtaken_entries = f->overtaken };
     snprintf(s->location, sizeof s->location, "%s/%s", url, t->config.config->table.name);
     strcpy(s->problem, f->problem);
     if (f->is_loaded) {
@@ -102,12 +101,12 @@ void table_put_writer(const struct table *t, sluice_v1_TableStatus *s)
 static void put_standstill(const struct table *t, bool lacks_writer, sluice_v1_TableStatus *s)
 {
     const struct settings_crash *crash = t->crashes.at;
+    const uint64_t crashes = t->crashes.n;
 
     static_assert(SETTINGS_CRASHES_MAX == 2, "the sentence names both");
-    s->crashes = (uint32_t)t->crashes.n;
-    if (s->crashes == SETTINGS_CRASHES_MAX || (s->crashes > 0 && lacks_writer))
+    if (crashes == SETTINGS_CRASHES_MAX || (crashes > 0 && lacks_writer))
         s->writer = 0;
-    if (s->crashes == SETTINGS_CRASHES_MAX)
+    if (crashes == SETTINGS_CRASHES_MAX)
         snprintf(s->problem, sizeof s->problem,
                  "the table is stopped until `sluice table resume`, because its writer has crashed "
                  "on node %" PRIu64 ", and again on node %" PRIu64,
@@ -115,7 +114,7 @@ static void put_standstill(const struct table *t, bool lacks_writer, sluice_v1_T
     else if (t->has_mark)
         strcpy(s->problem, "the table's writer has crashed on this node, which does not write it "
                            "until the cluster has recorded the file " CRASH_MARK_NAME);
-    else if (lacks_writer && s->problem[0] == '\0' && s->crashes > 0)
+    else if (lacks_writer && s->problem[0] == '\0' && crashes > 0)
         snprintf(s->problem, sizeof s->problem,
                  "no node writes the table while a voter is unreachable, because the writer has "
                  "crashed on node %" PRIu64 ", and another crash could cost the quorum",
@@ -172,6 +171,16 @@ void table_status(struct table *t, sluice_v1_TableStatus *ret)
         snprintf(ret->old_versions, sizeof ret->old_versions, "%s",
                  atomic_load(&t->hidden_note) ?: "");
     pthread_mutex_unlock(&t->job.thread.lock);
+}
+
+bool table_is_stopped(struct table *t)
+{
+    bool is_stopped;
+
+    pthread_mutex_lock(&t->job.thread.lock);
+    is_stopped = t->crashes.n == SETTINGS_CRASHES_MAX;
+    pthread_mutex_unlock(&t->job.thread.lock);
+    return is_stopped;
 }
 
 /* --- requests --------------------------------------------------------------------------------- */
@@ -404,13 +413,14 @@ int table_answer(struct table *t, const sluice_v1_TableRequest *request,
         e = begin_verification(t, why);
     *ret = (sluice_v1_TableResponse){ .has_status = true, .has_verification = true };
     ret->verification = t->verification;
+    ret->crashes = (uint32_t)t->crashes.n;
     put_known(t, &node, &ret->status);
     ret->status.behind_entries = ret->status.behind_ns = 0;
     pthread_mutex_unlock(&t->job.thread.lock);
     if (e < 0 || request->kind >= sluice_v1_TableRequest_Kind_VERIFY)
         return e;
     if (request->kind == sluice_v1_TableRequest_Kind_REBUILD &&
-        ret->status.crashes == SETTINGS_CRASHES_MAX)
+        ret->crashes == SETTINGS_CRASHES_MAX)
         return text_fail(why, BUCKET_WHY_BYTES, -EPERM, "%.400s", ret->status.problem);
     if (request->kind == sluice_v1_TableRequest_Kind_REBUILD && (e = table_check_fence(t, why)) < 0)
         return e;

@@ -103,9 +103,15 @@ static int print_status(const struct asking *a, bool is_good)
     struct columns *t;
 
     if (a->options->common.json)
-        return cli_print_json(table_status_json(&a->answer.status), rc);
+        return cli_print_json(
+            JSON_ADD(table_status_json(&a->answer.status), MEMBER("crashes", a->answer.crashes)),
+            rc);
     t = columns_open("ll", isatty(STDOUT_FILENO), NULL);
     table_status_rows(t, &a->answer.status, true);
+    if (a->answer.crashes > 0 && a->answer.status.problem[0] == '\0')
+        columns_pair(t, "note",
+                     "the writer has crashed once: until `sluice table resume`, it needs all "
+                     "voters, and another crash stops the table");
     columns_close(t);
     return cli_finish(rc);
 }

@@ -21,10 +21,7 @@ static void detail_rows(struct columns *t, const sluice_v1_TableStatus *s)
     }
     if (!s->is_loaded) /* it may be another cluster's table */
         return;
-    if (s->writer != 0)
-        columns_row(t, "writer", "node %" PRIu32, s->writer);
-    else
-        columns_pair(t, "writer", s->crashes > 0 ? "none" : "none: there is no leader");
+    columns_row(t, "writer", s->writer != 0 ? "node %" PRIu32 : "none", s->writer);
 }
 
 void table_status_rows(struct columns *t, const sluice_v1_TableStatus *s, bool details)
@@ -52,10 +49,6 @@ void table_status_rows(struct columns *t, const sluice_v1_TableStatus *s, bool d
         columns_row(t, "note",
                     "retention has removed %" PRIu64 " entries before the table had their events",
                     s->overtaken_entries);
-    if (s->crashes > 0 && s->problem[0] == '\0')
-        columns_pair(t, "note",
-                     "the writer has crashed once: until `sluice table resume`, it needs all "
-                     "voters, and another crash stops the table");
     if (s->outdated[0] != '\0')
         columns_pair(t, "note", s->outdated);
     if (s->old_versions[0] != '\0')

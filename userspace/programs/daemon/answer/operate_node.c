@@ -443,6 +443,7 @@ static void fill_status(struct pipeline *p, sluice_v1_StatusResponse *r, struct 
     list->facts.retention_is_lifted = atomic_load(&p->retention_is_lifted);
     pipeline_archive_status(p, r);
     r->has_table = p->table != NULL;
+    list->facts.table_is_stopped = r->has_table && table_is_stopped(p->table);
     if (r->has_table)
         table_status(p->table, &r->table);
     pipeline_rules_status(p, r);

@@ -200,7 +200,7 @@ static const char *find_failing_job(struct pipeline *p)
         return failing;
     if (p->table != NULL)
         table_status(p->table, &table);
-    if (table.problem[0] != '\0' && table.crashes < SETTINGS_CRASHES_MAX) /* each node lists that */
+    if (table.problem[0] != '\0' && !table_is_stopped(p->table)) /* each node lists that */
         return "table";
     if (p->tree != NULL && tree_unproved(p->tree) != 0)
         return "tree";

@@ -9,7 +9,6 @@
 
 #include "base/clock.h"
 #include "base/output/bytes_text.h"
-#include "config/settings/settings.h"
 #include "net/fault.h"
 #include "serve/cluster/state.h"
 #include "serve/health/state_json.h"
@@ -108,6 +107,7 @@ static void check_disk(const struct problem_sink *to, const sluice_v1_StatusResp
 
 static void check_archive_and_table(const struct problem_sink *to,
                                     const sluice_v1_StatusResponse *s,
+                                    const sluice_v1_NodeFacts *facts,
                                     const struct problem_limits *limits, uint64_t now_ns)
 {
     const sluice_v1_ArchiveStatus *a = &s->archive;
@@ -127,7 +127,7 @@ static void check_archive_and_table(const struct problem_sink *to,
                     "the bucket has nothing of the last %" PRIu64 " min, and lacks %" PRIu64
                     " event%s",
                     archived_s / 60, a->unsafe_events, plural(a->unsafe_events));
-    if (t->crashes >= SETTINGS_CRASHES_MAX)
+    if (facts->table_is_stopped)
         problem_say(to, PROBLEM_TABLE_STOPPED, "", "%s", t->problem);
     else if (t->problem[0] != '\0')
         problem_say(to, PROBLEM_TABLE_FAILING, "", "the table: %s", t->problem);
@@ -266,7 +266,7 @@ void problems_check_node(const struct problem_sink *to, const sluice_v1_StatusRe
     check_lags(to, cluster);
     check_degraded(to, &list->facts);
     check_disk(to, s, limits->reserve_bytes);
-    check_archive_and_table(to, s, limits, now_ns);
+    check_archive_and_table(to, s, &list->facts, limits, now_ns);
     check_collectors(to, s, now_ns);
     check_gaps(to, &s->gaps);
     for (pb_size_t i = 0; i < s->lines_count; i++) {

@@ -55,7 +55,7 @@ json_t *archive_status_json(const sluice_v1_ArchiveStatus *s)
 json_t *table_status_json(const sluice_v1_TableStatus *s)
 {
     json_t *o = JSON_MAKE(FIELDS(s, location, problem, writer), MEMBER("rebuilding", s->rebuilds),
-                          FIELDS(s, commits, written_bytes, failures, overtaken_entries, crashes));
+                          FIELDS(s, commits, written_bytes, failures, overtaken_entries));
 
     if (!s->is_loaded)
         return o;
