@@ -350,8 +350,8 @@ log:
   # A segment that is older than this is sealed, even if it is not full. Allowed: 1 to 86400.
   segment_age_s_max: 300
   # How fast the scrubber reads old segments in the background to detect corruption. Damaged
-  # records are fetched from another node or the bucket. 0: only what readers find is repaired.
-  # Allowed: 0 to 16GiB.
+  # records are fetched from another node or the bucket. 0: only what readers find is
+  # repaired. Allowed: 0 to 16GiB.
   scrub_bytes_per_s: 10MiB
   # Pause between two passes of the scrubber. Allowed: 1 to 2592000.
   scrub_pause_s: 3600
