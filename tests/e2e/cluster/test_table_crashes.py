@@ -58,7 +58,9 @@ def test_two_crashes_stop_the_table_until_it_is_resumed() -> None:
     leader = cluster[1]
     crash(cluster[3])
     wait_until(lambda: crashes(leader) == 1, "the dying node has reported its crash")
-    wait_until(lambda: "another crash could cost the quorum" in leader.status().table.problem, "no node writes")
+    for node in cluster.running():
+        wait_until(lambda: "another crash could cost the quorum" in node.status().table.problem, "no node writes")
+        expect_equal(node.status().table.writer, 0, "the writer")
     send(leader, "second")
     leader.cli("wait", "--for", "table", "--timeout", "2", code=1)
     cluster[3].start()

@@ -170,6 +170,7 @@ static int step(void *arg, struct job *j)
     if (has_grant)
         take_grant(l, &reply.table, offered_ns);
     watch_lag(l, &node);
+    l->is_withheld = has_grant && l->answer.writer == 0;
     l->unwritten_ns = node.state == CLUSTER_LEADER && has_grant && l->answer.writer == 0 &&
                               request.body.table.place != 0
                           ? l->unwritten_ns ?: offered_ns
@@ -245,6 +246,7 @@ void lease_view(struct lease *l, struct lease_view *ret)
 {
     pthread_mutex_lock(&l->job.thread.lock);
     ret->writer = l->answer.writer;
+    ret->is_withheld = l->is_withheld;
     ret->has_status = l->has_other_status;
     if (ret->has_status)
         ret->status = l->other_status;

@@ -54,6 +54,7 @@ struct lease {
     uint64_t until_ns;
     bool is_in_any_step, is_in_step; /* the latter: one that began with a lease */
     bool has_other_status;
+    bool is_withheld;                   /* the leader's last answer named no writer */
     sluice_v1_TableStatus other_status; /* at the leader: of the follower that writes */
 };
 
@@ -70,6 +71,7 @@ struct lease_view {
     uint16_t writer;              /* 0: not known */
     bool has_status;              /* this node leads, and a follower writes */
     sluice_v1_TableStatus status; /* that follower's, as in struct lease_report */
+    bool is_withheld;             /* the leader names no writer at present */
     bool lacks_writer;            /* for some time, no node has been able to write */
     uint64_t
         behind_since_ns; /* Unix time when this node saw an event that the table lacks; 0: none */

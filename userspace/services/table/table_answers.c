@@ -98,28 +98,30 @@ void table_put_writer(const struct table *t, sluice_v1_TableStatus *s)
 }
 
 /* With the lock. Says why no node writes the table, if that is so. */
-static void put_standstill(const struct table *t, bool lacks_writer, sluice_v1_TableStatus *s)
+static void put_standstill(const struct table *t, const struct lease_view *lease,
+                           sluice_v1_TableStatus *s)
 {
     const struct settings_crash *crash = t->crashes.at;
-    const uint64_t crashes = t->crashes.n;
+    const bool is_stopped = t->crashes.n == SETTINGS_CRASHES_MAX;
+    const bool lacks_voter = t->crashes.n > 0 && lease->is_withheld;
 
     static_assert(SETTINGS_CRASHES_MAX == 2, "the sentence names both");
-    if (crashes == SETTINGS_CRASHES_MAX || (crashes > 0 && lacks_writer))
+    if (is_stopped || lacks_voter)
         s->writer = 0;
-    if (crashes == SETTINGS_CRASHES_MAX)
+    if (is_stopped)
         snprintf(s->problem, sizeof s->problem,
                  "the table is stopped until `sluice table resume`, because its writer has crashed "
                  "on node %" PRIu64 ", and again on node %" PRIu64,
                  crash[0].node, crash[1].node);
-    else if (t->has_mark)
-        strcpy(s->problem, "the table's writer has crashed on this node, which does not write it "
+    else if (t->has_mark && t->leads)
+        strcpy(s->problem, "the table's writer has crashed on this node, so no node writes it "
                            "until the cluster has recorded the file " CRASH_MARK_NAME);
-    else if (lacks_writer && s->problem[0] == '\0' && crashes > 0)
+    else if (lacks_voter && s->problem[0] == '\0')
         snprintf(s->problem, sizeof s->problem,
-                 "no node writes the table while a voter is unreachable, because the writer has "
-                 "crashed on node %" PRIu64 ", and another crash could cost the quorum",
+                 "no node writes the table: after its writer's crash on node %" PRIu64
+                 ", all voters must be reachable, or another crash could cost the quorum",
                  crash[0].node);
-    else if (lacks_writer && s->problem[0] == '\0')
+    else if (lease->lacks_writer && s->problem[0] == '\0')
         strcpy(s->problem, "no node writes the table: the leader lacks the history for risk "
                            "scores, and no follower that has it can write");
 }
@@ -148,7 +150,7 @@ static void put_known(struct table *t, const struct cluster_status *node,
         ret->behind_entries = MAX(ret->behind_entries, node->events_index - ret->index);
         ret->behind_ns = ret->behind_ns ?: lease.behind_since_ns;
     }
-    put_standstill(t, lease.lacks_writer, ret);
+    put_standstill(t, &lease, ret);
 }
 
 /* Only the leader shows the figures, so that a sum over all nodes has them once. */
@@ -434,7 +436,7 @@ int table_answer(struct table *t, const sluice_v1_TableRequest *request,
     } else if (e == 0) {
         const int looked = look_at_table(t, &a, &c, node.epoch, ret);
 
-        if (looked < 0)
+        if (looked < 0 && ret->crashes < SETTINGS_CRASHES_MAX)
             site_explain(ret->status.problem, looked, c.why);
     }
     committed_close(a.committed);
