@@ -167,6 +167,8 @@ static uint64_t length_without_strays(const struct plan *p, struct gaps *g)
     uint64_t *const ns = g->kept, scratch[TIMES_KEPT_MAX], stray_ns = 0;
     struct gaps regular = { 0 };
 
+    if (n < STRAY_ROWS_MIN)
+        return 0;
     qsort(ns, n, sizeof *ns, times_compare);
     for (size_t i = 0; i < n; i++)
         scratch[i] = i > 0 ? ns[i] - ns[i - 1] : 0;
