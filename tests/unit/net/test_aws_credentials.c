@@ -162,6 +162,7 @@ static void test_a_region_decides_the_domain_of_its_endpoints(void **state)
                  region, domain);
         assert_int_equal(config_parse("f", text, strlen(text), &config, error), 0);
         assert_string_equal(config.rules.functions.at[0].region, region);
+        config_fini(&config);
     }
 }
 
