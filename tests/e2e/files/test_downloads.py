@@ -355,6 +355,20 @@ def test_a_row_whose_time_a_spreadsheet_has_lost_is_no_note():
         assert (summary["bad_lines"], summary["footers"]) == (1, 1)
 
 
+@pytest.mark.parametrize("rest, is_note", [
+    ("Generated on March 22, 2024", True), ("Alle Angaben ohne Gewähr, Stand 22.03.2024", True),
+    ("Stand: 22.03.2024, 14:30 Uhr", True), ("Données au 22 mars, 2024, sans garantie,,", True),
+    ('"Copyright Example, 2024"', True), ("Данные на 22 марта, 2024", True), ("KO, 2024-03-22", False),
+    ("2024-03-22, KO", False), ("Coca Cola,2024-03-22", False), ("Coca Cola Company, 2024-03-22, 9", False),
+    ("Mar 22 2024, KO, 9", False), ("Generated on March 22, 2024\n{row}", False)])
+@pytest.mark.parametrize("form", ["{time},{symbol},{price},{size}", "{symbol},{time},{price},{size}"])
+def test_a_closing_note_may_have_a_date_but_a_broken_row_is_no_note(form, rest, is_note):
+    rows = [form.format(time=MS + n, symbol="KO", price=n, size=5) for n in (1, 2, 3)]
+    path = write(next(sources), "\n".join([re.sub("[{}]", "", form), *rows, rest.format(row=rows[0])]))
+    events, said = load(path, code=0 if is_note else 4)
+    assert (pick(events, "price"), "line 5" in said) == ([1, 2, 3] if is_note else [], not is_note), said
+
+
 # --- yfinance -------------------------------------------------------------------------------------
 
 FIELDS = "Close", "High", "Low", "Open", "Volume"

@@ -351,26 +351,41 @@ bool layout_is_remark(const char *line, size_t bytes, char separator)
            memchr(at, separator == ',' ? ';' : ',', (size_t)(end - at)) == NULL;
 }
 
-/* A text in any script. Unlike in a row, a separator is followed by a blank and by more words. */
+/* Words in any script, or a label like "Date:" and its value. */
+static bool is_words(const char *at, const char *end)
+{
+    size_t digits = 0, letters = 0;
+
+    for (; at < end && (*at != ':' || digits > 0); at++) {
+        digits += isdigit((uint8_t)*at) != 0;
+        letters += isalpha((uint8_t)*at) || (uint8_t)*at >= 0x80;
+    }
+    return letters > digits;
+}
+
+/* Unlike in a row, a blank follows each separator, and only one part may be a number or a date.
+ * That part needs a beginning of several words, because one word may be the symbol of a row. */
 static bool is_text(const char *line, size_t bytes, char separator)
 {
-    const char *end = line + bytes, *const begin = text_begin(line, end, separator);
-    size_t digits = 0, letters = 0;
-    bool has_separator = false;
+    const char *end = line + bytes, *const begin = text_begin(line, end, separator), *part = begin;
+    bool takes_number = false;
 
     while (end > begin && text_begin(end - 1, end, separator) == end)
         end--;
     for (const char *at = begin; at < end; at++) {
-        if (*at != '\0' && strchr(SEPARATORS, *at) != NULL) {
-            if (digits >= letters || at + 1 == end || at[1] != ' ')
-                return false;
-            has_separator = true;
-            digits = letters = 0;
-        }
-        digits += isdigit((uint8_t)*at) != 0;
-        letters += isalpha((uint8_t)*at) || (uint8_t)*at >= 0x80;
+        if (*at == '\0' || strchr(SEPARATORS, *at) == NULL)
+            continue;
+        if (at + 1 == end || at[1] != ' ' || (!is_words(part, at) && !takes_number))
+            return false;
+        takes_number = part == begin ? memchr(begin, ' ', (size_t)(at - begin)) != NULL
+                                     : takes_number && is_words(part, at);
+        part = at + 1;
     }
-    return letters > (has_separator || (begin < end && isdigit((uint8_t)*begin)) ? digits : 0);
+    if (part > begin || (begin < end && isdigit((uint8_t)*begin)))
+        return takes_number || is_words(part, end);
+    while (part < end && !is_words(part, part + 1))
+        part++;
+    return part < end;
 }
 
 bool layout_is_footer(const char *line, size_t bytes, char separator)
