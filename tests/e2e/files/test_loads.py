@@ -9,7 +9,7 @@ import select
 import socket
 import subprocess
 from collections import Counter
-from typing import Any, Callable, Iterator, NamedTuple
+from typing import Any, Callable, Iterable, Iterator, NamedTuple
 
 import pytest
 
@@ -330,3 +330,61 @@ def test_only_events_within_a_span_are_other_rows_and_not_those_of_its_minute(no
     assert source.send(file).get("other_rows") is None
     source.send([Row(15, "B", price=4)])
     assert source.send(file)["other_rows"] == 1
+
+
+def amendments(*rows: tuple[float, str, str, str]) -> str:
+    """Takes the second, id, `cancels` and `corrects` of each row. It repeats its trade's price, with another size."""
+    return "time,symbol,price,size,id,cancels,corrects\n" + "".join(
+        f"2024-01-02T14:30:{second:04.1f}Z,A,{cancels or corrects},7,{name},{cancels},{corrects}\n"
+        for second, name, cancels, corrects in rows)
+
+
+def standing(source: Source) -> dict[int, int]:
+    lines = source.node.insist("query", "--source", source.name, "--json", "--barrier").stdout.splitlines()
+    return {e["price"]: e["size"] for e in map(json.loads, lines)}
+
+
+def day(trades: Iterable[int], *cancels: tuple[int, int]) -> str:
+    """Trade N has the second and price N. A cancel is a second and a trade. Cancels are listed first."""
+    return "time,symbol,price,size,trade_id,cancels\n" + "".join(
+        [f"2024-01-02T14:30:{second:02}Z,A,,,,{n}\n" for second, n in cancels]
+        + [f"2024-01-02T14:30:{n:02}Z,A,{n},5,{n},\n" for n in trades])
+
+
+@pytest.mark.parametrize("delay", [0, 0.5, 1])
+@pytest.mark.parametrize("first", [(), ("--replace",)])
+def test_cancels_and_corrections_alone_replace_no_trade(node: Node, delay: float, first: tuple[str, ...]) -> None:
+    source = Source(node)
+    source.send(day(range(1, 10), (4, 4)))
+    rows = [(1 + delay, "a", "1", ""), (5 + delay, "b", "", "5"), (8 + delay, "c", "8", "")]
+    for words in first, (), ("--replace",):
+        assert "warning" not in source.send(amendments(*rows), *words)["said"]
+        assert (standing(source), source.withdrawals()) == ({2: 5, 3: 5, 5: 7, 6: 5, 7: 5, 9: 5}, 0)
+    rows[0], rows[2] = (1 + delay, "a", "", "1"), (8 + delay, "c", "7", "")
+    assert source.send(amendments(*rows), "--replace")["stale"] == 2
+    assert standing(source) == {1: 7, 2: 5, 3: 5, 5: 7, 6: 5, 8: 5, 9: 5}
+
+
+def test_a_file_of_cancels_does_not_widen_the_cover_of_another_file(node: Node) -> None:
+    source = Source(node)
+    source.send(day(range(1, 10)))
+    assert source.send(day([1, 2, 4]), source.file(day([], (2, 2), (8, 8))), "--replace")["stale"] == 1
+    assert list(standing(source)) == [1, 4, 5, 6, 7, 9]
+
+
+def test_a_file_with_trades_covers_the_times_of_its_cancels(node: Node) -> None:
+    source = Source(node)
+    source.send(day(range(1, 10), (20, 2), (30, 3)))
+    assert source.send(day(range(1, 9), (30, 3)))["other_rows"] == 2
+    source.send(day(range(1, 9), (30, 3)), "--replace")
+    assert list(standing(source)) == [1, 2, 4, 5, 6, 7, 8]
+
+
+def test_other_cancels_of_the_same_time_stay_and_are_never_hidden_with_a_stale_one(node: Node) -> None:
+    source = Source(node)
+    source.send(day(range(1, 5)))
+    source.send(amendments((9, "a", "1", ""), (9, "b", "2", "")))
+    assert "2 more cancels" in source.send(amendments((9, "c", "3", "")), "--replace")["said"]
+    done = source.send(amendments((9, "a", "4", "")), "--replace", code=None)
+    assert (done["code"], "cannot be hidden without another event" in done["said"]) == (1, True), done
+    assert list(standing(source)) == [4]

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/protobuf/event_known.h"
 #include "net/trades/known_rows.h"
 #include "proto/event.pb.h"
 
@@ -82,7 +83,10 @@ static int on_candidate(void *twin, const struct event_out *event)
     const struct sample *s = t->sample;
     struct row_fields f;
 
-    if (!row_fields_read(&f, event->event, event->event_bytes))
+    /* A cancel or correction may repeat its trade's time and price, but is no reading of it. */
+    if (!row_fields_read(&f, event->event, event->event_bytes) ||
+        (event_may_be_trade(s->row.event.at, s->row.event.n) &&
+         !event_may_be_trade(f.event.at, f.event.n)))
         return 0;
     const struct row_values values = row_values_read(&f);
     const bool is_moved = f.ns != s->row.ns, has_symbol = is_same_text(f.symbol, s->row.symbol);

@@ -9,6 +9,8 @@
 #include <xxhash.h>
 
 #include "base/alloc.h"
+#include "base/protobuf/event_known.h"
+#include "base/protobuf/wire.h"
 #include "cli/common/cli.h"
 
 uint64_t cover_series_key(const struct row_fields *f)
@@ -17,21 +19,42 @@ uint64_t cover_series_key(const struct row_fields *f)
            f->type;
 }
 
+bool cover_is_amendment(const struct row_fields *f)
+{
+    const struct wire trade =
+        wire_find(wire_init(f->event.at, f->event.n), sluice_v1_Event_trade_tag);
+
+    return event_trade_amends(trade.at, wire_left(&trade));
+}
+
 /* Adds a span, and also its series if *place is 0. */
 static void span_begin(struct cover *c, const struct row_fields *f, uint64_t file, uint64_t *place)
 {
     if (!ALLOC_GROW(c->series, c->series_room, c->series_n + 1) ||
         !ALLOC_GROW(c->span, c->span_room, c->spans + 1))
         exit(cli_error(CLI_REFUSED, "no memory"));
+    const bool is_continued = *place != 0 && c->series[*place - 1].file == file;
+
     if (*place == 0)
         *place = ++c->series_n;
     struct cover_series *s = &c->series[*place - 1];
+    const bool amends = cover_is_amendment(f);
 
-    *s = (struct cover_series){ .type = f->type, .file = file, .span = c->spans };
+    *s = (struct cover_series){
+        .type = f->type,
+        .file = file,
+        .span = c->spans,
+        .amended_from_ns = is_continued ? MIN(s->amended_from_ns, f->ns) : f->ns,
+        .amended_to_ns = is_continued ? MAX(s->amended_to_ns, f->ns) : f->ns,
+    };
     memcpy(s->source, f->source.at, f->source.n);
     memcpy(s->symbol, f->symbol.at, f->symbol.n);
     c->span[c->spans++] = (struct cover_span){
-        .first_ns = f->ns, .last_ns = f->ns, .bar_ns = row_bar_ns(f), .series = *place - 1
+        .first_ns = amends ? f->ns : s->amended_from_ns,
+        .last_ns = amends ? f->ns : s->amended_to_ns,
+        .bar_ns = row_bar_ns(f),
+        .series = *place - 1,
+        .only_amends = amends,
     };
 }
 
@@ -39,7 +62,8 @@ void cover_add(struct cover *c, const struct row_fields *f, uint64_t file)
 {
     uint64_t *place = digest_map_add(&c->places, cover_series_key(f));
 
-    if (*place == 0 || c->series[*place - 1].file != file)
+    if (*place == 0 || c->series[*place - 1].file != file ||
+        c->span[c->series[*place - 1].span].only_amends)
         span_begin(c, f, file, place);
     struct cover_span *span = &c->span[c->series[*place - 1].span];
 
@@ -82,6 +106,7 @@ void cover_sort(struct cover *c)
             joined->rows += next.rows;
             joined->contents += next.contents;
             joined->has_ties = true;
+            joined->only_amends &= next.only_amends;
         } else {
             s->span = c->spans - s->spans;
             s->spans++;

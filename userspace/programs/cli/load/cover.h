@@ -1,8 +1,9 @@
 /*
  * cover.h - the sources, types, symbols and times that a run's files cover (docs/design/loads.md).
- * A cover begins as zeros, takes rows, and is then sorted once.
+ * A cover begins as zeros, takes rows, and is then sorted once. While a file has had only cancels
+ * and corrections of a series, each of them gets a span of its own.
  *
- * Memory:  about 200 bytes for each series, and 56 for each series of each file.
+ * Memory:  about 200 bytes for each series, and 56 for each span.
  */
 #ifndef SLUICE_CLI_LOAD_COVER_H
 #define SLUICE_CLI_LOAD_COVER_H
@@ -13,7 +14,8 @@
 struct cover_series {
     char source[KNOWN_SOURCE_BYTES], symbol[KNOWN_SYMBOL_BYTES];
     uint8_t type;
-    uint64_t file; /* the last file that had a row of the series */
+    uint64_t file;                           /* the last file that had a row of the series */
+    uint64_t amended_from_ns, amended_to_ns; /* that file's times up to its first trade */
     size_t span,
         spans; /* its span in that file; in a sorted cover, its first span and their number */
 };
@@ -23,7 +25,8 @@ struct cover_span {
     uint64_t bar_ns;   /* the length of its first bar, or 0 */
     uint64_t contents; /* for bars, the sum of their row_digest.contents */
     size_t series;
-    bool has_ties; /* several of its rows may have the same time */
+    bool has_ties;    /* several of its rows may have the same time */
+    bool only_amends; /* it has one time, and its rows are cancels or corrections */
 };
 
 struct cover {
@@ -41,6 +44,8 @@ struct cover_motion {
 
 /* Identifies the series of a row. */
 uint64_t cover_series_key(const struct row_fields *f);
+/* Is the event a cancel or a correction? */
+bool cover_is_amendment(const struct row_fields *f);
 /* Files are numbered from 1. Without memory the program ends, as with cli_alloc(). */
 void cover_add(struct cover *c, const struct row_fields *f, uint64_t file);
 /* Orders the spans by source, series and time, and joins those that overlap. */

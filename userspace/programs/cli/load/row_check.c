@@ -249,20 +249,21 @@ static int source_count(struct row_check *c, const struct cover *cover, const ch
     if (e == 0 ? c->known.events[0] == 0 : e != -EREMOTEIO)
         return e;
     q.as_of = 0;
-    for (e = 0; e == 0 && from < end; from += q.n) {
-        q.n = (uint16_t)MIN(end - from, KNOWN_SPANS_MAX);
-        for (size_t i = 0; i < q.n; i++) {
-            const struct cover_span *span = &cover->span[from + i];
+    for (e = 0; e == 0 && from < end;) {
+        for (q.n = 0; from < end && q.n < KNOWN_SPANS_MAX; from++) {
+            const struct cover_span *span = &cover->span[from];
 
-            q.span[i] = (struct rows_span){ .first_ns = span->first_ns,
-                                            .last_ns = span->last_ns,
-                                            .bar_ns = wants_surplus ? span->bar_ns : 0,
-                                            .rows = wants_surplus ? span->rows : 0,
-                                            .contents = span->contents,
-                                            .type = cover->series[span->series].type };
-            strcpy(q.span[i].symbol, cover->series[span->series].symbol);
+            if (wants_surplus && span->only_amends) /* its time may have any trades */
+                continue;
+            q.span[q.n] = (struct rows_span){ .first_ns = span->first_ns,
+                                              .last_ns = span->last_ns,
+                                              .bar_ns = wants_surplus ? span->bar_ns : 0,
+                                              .rows = wants_surplus ? span->rows : 0,
+                                              .contents = span->contents,
+                                              .type = cover->series[span->series].type };
+            strcpy(q.span[q.n++].symbol, cover->series[span->series].symbol);
         }
-        e = row_check_ask(c, source, &q);
+        e = q.n > 0 ? row_check_ask(c, source, &q) : 0;
         for (size_t i = 0; e == 0 && i < q.n; i++) {
             const uint64_t events = c->known.events[i] & ~KNOWN_REVISED;
 

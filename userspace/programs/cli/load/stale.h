@@ -48,7 +48,8 @@ struct stale_plan {
     bool hides_other_series;     /* a noted range has none of the files' series */
     bool lacks_room;             /* the list is too full even for a plan of the usual size */
     uint64_t events;             /* stale events that were found */
-    unsigned n, noted;           /* withdrawals; the first `noted` are those of noted ranges */
+    uint64_t spared;   /* other events at the times of cancels and corrections, which stay */
+    unsigned n, noted; /* withdrawals; the first `noted` are those of noted ranges */
     sluice_v1_Withdrawal withdrawal[WITHDRAWN_MAX];
 };
 

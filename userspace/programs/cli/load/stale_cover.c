@@ -20,6 +20,7 @@ struct cover_search {
     struct cover outside;   /* the events outside the cover that `all` encloses */
     const struct cover_span *read_from, *read_end; /* the spans that on_covered() takes */
     struct cover_motion motion;
+    uint64_t spared_amendments;
     bool has_warned;
 };
 
@@ -37,6 +38,27 @@ static int variant_refuse(const struct cover_series *series, uint64_t ns)
         text);
 }
 
+/* Cancels and corrections alone replace only those with their ids. */
+static bool is_spared(const struct file_rows *rows, const struct cover_span *span,
+                      const struct row_fields *f)
+{
+    if (!span->only_amends)
+        return false;
+    const uint64_t stem = row_stem_name(f);
+
+    return !cover_is_amendment(f) ||
+           (digest_map_find(&rows->contents, row_digest_make(f).name) == NULL &&
+            (stem == 0 || digest_map_find(&rows->contents, stem) == NULL));
+}
+
+/* Returns the span that may replace the event, or NULL. */
+static const struct cover_span *span_find(const struct file_rows *rows, const struct row_fields *f)
+{
+    const struct cover_span *span = cover_find(&rows->cover, f);
+
+    return span == NULL || is_spared(rows, span, f) ? NULL : span;
+}
+
 static int on_covered(void *search, const struct row_fields *f, struct log_place at)
 {
     struct cover_search *s = search;
@@ -49,6 +71,11 @@ static int on_covered(void *search, const struct row_fields *f, struct log_place
 
     if (row != NULL && (*row & FILE_ROW_MATCHED) == 0) {
         *row |= FILE_ROW_MATCHED;
+        return CLI_OK;
+    }
+    if (is_spared(rows, span, f)) {
+        s->scan.plan->spared++;
+        s->spared_amendments += cover_is_amendment(f);
         return CLI_OK;
     }
     if (digest_map_find(&rows->variants, file_rows_variant(f)) == NULL)
@@ -65,7 +92,7 @@ static int on_enclosed(void *search, const struct row_fields *f, struct log_plac
 {
     struct cover_search *s = search;
     const struct cover *cover = &s->scan.plan->rows->cover;
-    const struct cover_span *span = cover_find(cover, f);
+    const struct cover_span *span = span_find(s->scan.plan->rows, f);
 
     if (at.index < s->all.first.index)
         return CLI_OK;
@@ -202,7 +229,7 @@ static int on_outside(void *search, const struct row_fields *f, struct log_place
     struct cover_search *s = search;
 
     if (s->all.first.index <= at.index && at.index <= s->all.last.index &&
-        cover_find(&s->scan.plan->rows->cover, f) == NULL)
+        span_find(s->scan.plan->rows, f) == NULL)
         cover_add(&s->outside, f, 1);
     return CLI_OK;
 }
@@ -217,12 +244,11 @@ static int outside_warn(struct cover_search *s, const sluice_v1_WithdrawalScope 
 
     const int rc = scope_read(s, scope, on_outside);
 
-    for (size_t i = 0; i < s->outside.spans; i++) {
+    for (size_t i = 0; i < s->outside.spans; i++)
         events += s->outside.span[i].rows;
-        if (i < STALE_NAMED_MAX)
-            end += snprintf(end, KNOWN_SYMBOL_BYTES + 4, "%s\"%s\"", i > 0 ? ", " : "",
-                            cover_series_of(&s->outside, i)->symbol);
-    }
+    for (size_t i = 0; i < MIN(s->outside.series_n, STALE_NAMED_MAX); i++)
+        end += snprintf(end, KNOWN_SYMBOL_BYTES + 4, "%s\"%s\"", i > 0 ? ", " : "",
+                        s->outside.series[i].symbol);
     utf8_make_plain(names);
     if (rc == CLI_OK) {
         cli_error(CLI_OK,
@@ -230,11 +256,31 @@ static int outside_warn(struct cover_search *s, const sluice_v1_WithdrawalScope 
                   "withdrawals instead of one. If they are right, include their rows in the files. "
                   "If they are wrong, run this, and then repeat the replacement:",
                   (uintmax_t)events, events == 1 ? "" : "s", names,
-                  s->outside.spans > STALE_NAMED_MAX ? " and others" : "", needed);
+                  s->outside.series_n > STALE_NAMED_MAX ? " and others" : "", needed);
         stale_scan_suggest(&s->scan, &s->all, scope);
     }
     cover_fini(&s->outside);
     return rc;
+}
+
+/* Refuses the withdrawal of a span if it would hide a spared event. */
+static int on_withdrawn(void *search, const struct row_fields *f, struct log_place at)
+{
+    const struct cover_search *s = search;
+    const struct file_rows *rows = s->scan.plan->rows;
+    const struct cover_span *span = cover_find(&rows->cover, f);
+    char time[CLI_TIME_BYTES];
+
+    if (span == NULL || !is_spared(rows, span, f))
+        return CLI_OK;
+    const struct stale_extent *own = &s->of_span[span - rows->cover.span];
+
+    if (at.index < own->first.index || at.index > own->last.index)
+        return CLI_OK;
+    return cli_error(CLI_REFUSED,
+                     "the stored cancel or correction at %s cannot be hidden without another event "
+                     "of its symbol and time. Add that event's file to the command",
+                     cli_time(time, f->ns));
 }
 
 static int source_plan(struct cover_search *s, size_t from, size_t end)
@@ -242,6 +288,12 @@ static int source_plan(struct cover_search *s, size_t from, size_t end)
     sluice_v1_WithdrawalScope scope = scope_make(s, from, end, false);
     int rc = covered_read(s, from, end);
 
+    if (rc == CLI_OK && s->spared_amendments > 0)
+        cli_error(CLI_OK,
+                  "warning: the source has %ju more cancels or corrections with the symbols and "
+                  "times of these rows, but other ids. They stay; if they are wrong, hide them "
+                  "with `sluice withdraw add`",
+                  (uintmax_t)s->spared_amendments);
     if (rc != CLI_OK || s->all.first.index == 0)
         return rc;
     /* A window whose rows have all changed, as adjusted prices do, differs from a corrected time
@@ -260,6 +312,8 @@ static int source_plan(struct cover_search *s, size_t from, size_t end)
         return stale_scan_plan(&s->scan, &s->all, &scope);
     size_t needed = 0;
 
+    if (rc == CLI_OK && s->scan.plan->spared > 0)
+        rc = scope_read(s, &scope, on_withdrawn);
     for (size_t i = from; i < end; i++)
         needed += s->of_span[i].first.index > 0;
     if (rc == CLI_OK && needed > STALE_FEW_WITHDRAWALS)

@@ -163,7 +163,7 @@ int send_replace_finish(struct send_run *r)
     if (rc == 0 && t.refused + t.unanswered + t.unsent + t.lines_bad > 0)
         rc = SEND_SOME_REFUSED;
     rc = rc ?: send_replace_compare(r);
-    if (rc == 0 && (send_replace_has_stale(&p->found) ||
+    if (rc == 0 && (p->found.events != p->found.shown + p->plan.spared ||
                     p->found.shown + t.twins < p->rows.contents.n)) /* L1 */
         rc = send_error(SEND_SOME_REFUSED,
                         "the files or the stored events have changed during this run");
