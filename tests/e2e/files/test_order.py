@@ -3,6 +3,7 @@ and by Python, and other rows as they are listed."""
 import asyncio
 import csv
 import gzip
+import hashlib
 import io
 import itertools
 import json
@@ -88,7 +89,14 @@ def zipped(*texts: str) -> bytes:
     return data.getvalue()
 
 
+def random_ids(seed: int = 0) -> Iterator[str]:
+    return (hashlib.sha256(f"{seed} {i}".encode()).hexdigest()[:16] for i in itertools.count())
+
+
 A, B = trades(), trades(symbol="B")
+# Each day has two trades of one time, and every fifth day a third one, an hour later.
+DAYS = [[row | {"time": START + 86400 * day + 3600 * (i // 2)} for i, row in enumerate(A[first:first + n])]
+        for day, (first, n) in enumerate((11 * (d // 5) + 2 * (d % 5), 2 + (d % 5 == 4)) for d in range(19))]
 LATE_B = [row | {"time": row["time"] - 7} for row in B]
 LISTINGS = {
     "oldest first": A,
@@ -98,6 +106,12 @@ LISTINGS = {
     "with sequence numbers": trades(sequence=range(1, 41))[::-1],
     "with random ids": trades(trade_id=(f"{i * 7919 % 997}-{i:x}f" for i in range(40)))[::-1],
     "by a stable sort": by_time(trades(trade_id=(f"T{i}" for i in range(990, 1030))), reverse=True),
+    "with hashes for ids": trades(trade_id=random_ids())[::-1],
+    **{f"by a stable sort, with ids like {form}": by_time(trades(trade_id=(
+        form.format(n) for n in range(0xfe0, 0x2000, step))), reverse=True)
+       for form, step in (("0001f4e8.{:08x}.01.01", 1), ("{:X}-B", 1), ("7-{}", 97))},
+    "the newest day first": sum(DAYS[::-1], []),
+    "days, all newest first": sum(DAYS, [])[::-1],
     "of one time, with falling ids": [row | {"time": START} for row in trades(trade_id=range(900, 940))[::-1]],
     "of one time": [row | {"time": START} for row in A],
     "two symbols by time": by_time(A + B)[::-1],
@@ -114,6 +128,61 @@ LISTINGS = {
 def test_a_file_is_stored_in_the_order_of_its_trades(node: Node, form, rows: list[Row]) -> None:
     done = send(node, source := next(SOURCES), form(rows))
     assert done.returncode == 0 and stored(node, source) == counted(), done.stderr
+
+
+def test_send_says_that_it_reverses_a_file(node: Node) -> None:
+    assert [send(node, next(SOURCES), table(rows)).stderr.count("is sent from its end") for rows in (A, A[::-1])
+            ] == [0, 1]
+
+
+def busy(late_s: int = 5, **ids: Iterable[Any]) -> list[Row]:
+    """Oldest first, with 30 trades in each second, of which one is reported late."""
+    return [row | {"time": START + i // 30 - late_s * (i % 30 == 17)} for i, row in enumerate(trades(900, **ids))]
+
+
+BUSY_PRICES = [row["price"] for row in by_time(busy())]
+LATE = {"oldest first": busy(), "oldest first, with ids": busy(trade_id=range(1, 901)),
+        "newest first, with ids": busy(trade_id=range(1, 901))[::-1]}
+
+
+@pytest.mark.parametrize("rows", LATE.values(), ids=LATE)
+def test_many_late_reports_do_not_hide_the_order(node: Node, rows: list[Row]) -> None:
+    assert send(node, source := next(SOURCES), table(rows)).returncode == 0 and stored(node, source) == BUSY_PRICES
+    assert python_send(node, False, in_ns(rows), source := next(SOURCES)).accepted == 900
+    assert stored(node, source) == BUSY_PRICES
+
+
+FEW_FAR = by_time(trades(8, trade_id=range(1_000_000, 9_000_000, 123_457)), reverse=True)
+UNKNOWN = {"late reports": (busy()[::-1], "newest", BUSY_PRICES),
+           "very late reports": (busy(3600)[::-1], "newest", [row["price"] for row in by_time(busy(3600))]),
+           "late reports with random ids": (busy(trade_id=random_ids())[::-1], "newest", BUSY_PRICES),
+           "ids against the times": (by_time(trades(trade_id=range(900, 940))[::-1]), "newest", counted()),
+           "one day that rises": (sum(DAYS[5::-1], []), "oldest", counted(13)),
+           "few ids that rise": (FEW_FAR, "oldest", counted(8))}
+
+
+@pytest.mark.parametrize("rows, order, prices", UNKNOWN.values(), ids=UNKNOWN)
+def test_conflicting_evidence_is_a_doubt(node: Node, rows: list[Row], order: str, prices: list[int]) -> None:
+    done = send(node, source := next(SOURCES), table(rows))
+    assert done.returncode == 4 and f"--row-order {order}" in done.stderr
+    with pytest.raises(sluice.DataError, match="order of rows with one time is unknown"):
+        python_send(node, False, in_ns(rows), source)
+    assert query(node, source) == []
+    assert send(node, source, table(rows), "--row-order", order).returncode == 0 and stored(node, source) == prices
+
+
+def test_late_reports_do_not_hide_the_order_of_a_stream(node: Node) -> None:
+    done = pipe(node, source := next(SOURCES), table(busy()[::-1]))
+    assert done.returncode == 4 and "--row-order newest" in done.stderr
+    with pytest.raises(sluice.DataError, match="cannot be reversed"):
+        python_send(node, False, iter(in_ns(busy()[::-1])), source)
+
+
+def test_random_ids_show_no_order(node: Node) -> None:
+    for seed in range(20):
+        python_send(node, False, in_ns(rows := trades(4, trade_id=random_ids(seed))[::-1]), source := next(SOURCES))
+        assert send(node, other := next(SOURCES), table(rows)).returncode == 0
+        assert stored(node, source) == stored(node, other) == counted(4)
 
 
 def test_a_vendors_answer_gives_the_right_open_and_close(node: Node) -> None:
@@ -292,6 +361,7 @@ def bars(prices: Iterable[tuple[float, ...]]) -> list[Row]:
 @pytest.mark.parametrize("rows, words, member", [
     (priced(54200, 54100, 54000, -53900, -53800), "without passing zero", "price"),
     (bars((200, 201 + i // 2, 199, 200 + i % 3 / 4) for i in range(9)), "snapshots", "open"),
+    (bars((11, 11, 10, 10 + i % 2) for i in range(30)), "", ""),
     (priced(3.5, 2.1, 0.2, -0.2, -1.8, 0.25, -0.25), "", ""),
     (bars([(10, 10, 10, 10)] * 30 + [(10 + i, 12 + i, 9 + i, 11 + i) for i in range(5)]), "", "")])
 def test_python_doubts_signs_and_snapshots(node: Node, rows: list[Row], words: str, member: str) -> None:

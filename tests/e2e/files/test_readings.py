@@ -165,6 +165,8 @@ CASES: dict[str, Case] = {
         ("each day by account", timed((f"{t}:00,{v}" for v in "12" for t in DAYTIME), "{day} {clock}", "Time,Account")),
         ("a late report each day", timed(["09:30", "11:00", "12:30", "14:00", "09:45", "14:01", "15:59"])),
         ("late reports each day", timed(["09:30", "11:00", "12:30", "14:00", "09:45", "09:50", "14:01", "15:59"])),
+        ("each night after its day, with its dates", trades("Time", *(
+            f"2024-03-0{d - (t > '15')} {t}:00" for d in (5, 6, 7) for t in NIGHT[4:] + NIGHT[:4]))),
         ("the hour that comes twice", timed(["00:30", "01:10", "01:50", "01:05", "01:40", "02:30", "03:00"])),
         ("the newest page first", trades("Time", *(f"2024-03-0{5 + h // 24} {h % 24:02}:00:00"
                                                    for page in (24, 16, 8, 0) for h in range(page, page + 8)))),
@@ -239,6 +241,7 @@ CASES: dict[str, Case] = {
         "--type trade --map Close=price", "--type trade --map Close=price"),
     **{f"bars: {name}": Case(text, "", "type", ["bar"]) for name, text in [
         ("flat stretches", polled([(10,) * 4] * 70 + [(10, 11, 10, 11), (11, 11, 10, 10)] * 5 + [(10,) * 4] * 9)),
+        ("two prices and one open", polled((11, 11, 10, 10 + i % 2) for i in range(60))),
         ("a peg", polled((1000 + i // 3 % 2, 1001, 999, 999 + i * 7 % 3) for i in range(60))),
         ("a few with one open", polled(SNAPSHOTS[:6] + [(200 + i, 202 + i, 199 + i, 201 + i) for i in range(1, 9)]))]},
     **{f"bars: {name}": Case(text, "", "lengthNs", [length * MINUTE_NS] * 5) for name, length, text in [
@@ -338,11 +341,19 @@ CASES: dict[str, Case] = {
         "--map Flag=attributes.Flag") for name, count, ident, options in [
         ("far apart", 20000, "%d", ""),
         ("in a skipped column", 20, "%x-e", "--other-columns skip")]},
+    **{f"row: a trade again, {name}": Case(table("Time,Symbol,TradeId,Flag,Price,Size", [
+        *(f"{1709649000 + i},A,{i + 1},N,{10 + i},1" for i in range(9)), f"{1709649008 + later_s},A,9,X,{rest}"]), "",
+        "price", [10, 11], 'id "9" is also in line', "--only Flag=N") for name, later_s, rest in [
+        ("a second later", 1, "18,1"), ("soon, at another price", 30, "18.5,1"), ("with another size", 900, "18,2")]},
     **{f"row: {name}": Case(table("Time,Symbol,Venue,TradeId,Party,Price,Size", rows), "", "size", [1, 1])
        for name, rows in [
         ("ids for each symbol", [f"{T[0]},A,N,7,x,10.5,1", f"{T[0]},B,N,7,y,10.5,1"]),
         ("ids for each venue", [f"{T[0]},A,N,7,x,10.5,1", f"{T[0]},A,Q,7,y,10.5,1"]),
         ("ids for each day", [f"{T[0]},A,N,7,x,10.5,1", "2024-03-06T14:30:00Z,A,N,7,y,10.5,1"]),
+        ("ids for each day, hours apart", [f"{DAY}T22:00:00Z,A,N,1,x,10.5,1", "2024-03-06T03:00:00Z,A,N,1,y,10.6,1"]),
+        *((f"ids for each {name}", [f"{1709649000 + 300 * i + start},A,N,{i + 1},{party},{10 + i * step % 7},1"
+                                    for party, start, step in (("x", 0, 1), ("y", later_s, 2)) for i in range(12)])
+          for name, later_s in (("session", 20000), ("market in an unread column", 100))),
         ("ids of 0", [f"{T[0]},A,N,0,x,10.5,1", f"{T[0]},A,N,0,y,10.5,1"]),
         ("one id for a sweep", [f"{T[0]},A,N,7,x,10.5,1", f"{T[0]},A,N,7,x,10.75,1"])]},
     "row: only sides": Case(trades("Time,Action", f"{T[0]},Buy", f"{T[1]},Sell Short"), "", "size", SIZES[:2]),

@@ -100,6 +100,11 @@ def is_same_period(older: Any, newer: Any) -> bool:
                 and abs(newer.open - older.close) > 4 * abs(newer.close - older.close) > 0)
 
 
+def only_bounces(a: Any, b: Any) -> bool:
+    """Real bars of a market with two prices may all have the same open, high and low."""
+    return bool({a.close, b.close} == {a.high, a.low} == {b.high, b.low})
+
+
 class Prices:
     """Finds signs that give the day's direction, and snapshots of a day, as doubts_prices.c of `sluice send` does.
 
@@ -141,7 +146,7 @@ class Prices:
                 self.far_flips.append((member, before, after))
         if event.type == "bar" and 0 < abs(event.time_ns - last.time_ns) < DAY_NS // 2:
             if is_same_period(*((last, event) if last.time_ns < event.time_ns else (event, last))):
-                self.snapshots += event.close != last.close
+                self.snapshots += event.close != last.close and not only_bounces(last, event)
             else:
                 self.fresh_bars += 1
 

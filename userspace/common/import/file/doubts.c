@@ -232,6 +232,7 @@ static void doubts_find(struct doubts *d)
     doubts_numbers_check(d);
     doubts_order_check(d);
     doubts_prices_check(d);
+    doubts_ids_check(d);
 }
 
 void plan_row_add(struct plan *p, const struct plan_row *row, plan_doubt_fn on_doubt, void *arg)

@@ -4,6 +4,7 @@
  *
  * Limits:  a table of PLAN_TRADE_SLOTS rows, in which a later trade replaces an earlier one.
  */
+#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 #define XXH_INLINE_ALL
@@ -12,6 +13,8 @@
 #include "base/clock.h"
 #include "import/event_form_private.h"
 #include "import/file/doubts_private.h"
+
+#define SOON_NS (60 * NS_PER_S)
 
 void plan_rows_begin(struct plan *p, const struct table_options *given)
 {
@@ -97,17 +100,6 @@ static struct plan_trade *trade_read(struct plan *p, const struct plan_row *row,
     return &p->trades.slot[(digest + 10 * tens + ones) % PLAN_TRADE_SLOTS];
 }
 
-/* Many venues number their trades from 1 in each session, so an id alone proves nothing. */
-static bool is_same_trade(const struct plan_trade *a, const struct plan_trade *b)
-{
-    const uint64_t apart_ns = MAX(a->ns, b->ns) - MIN(a->ns, b->ns);
-
-    return a->key == b->key &&
-           (apart_ns == 0 ||
-            (apart_ns < FORM_DAY_NS / 2 && (digits_of(a->price >> 1) == digits_of(b->price >> 1) ||
-                                            digits_of(a->size) == digits_of(b->size))));
-}
-
 /* Returns the differing column with the fewest values, which is the likeliest to explain the rows.
  * If no cell's digest differs, it is one of the later columns. */
 static const struct survey_column *column_find(const struct plan *p, const struct plan_trade *a,
@@ -129,9 +121,21 @@ static const struct survey_column *column_find(const struct plan *p, const struc
     return found ?: last;
 }
 
+static void repeat_say(const struct doubts *d, const struct plan_repeat *r)
+{
+    char only[PLAN_OPTION_BYTES];
+
+    doubts_say(d,
+               "line %ju: the trade id \"%s\" is also in line %ju, and the two rows differ in %s, "
+               "so one trade may count twice: %s sends only some rows, and %s says that each row "
+               "is a trade of its own",
+               (uintmax_t)r->line, r->id, (uintmax_t)r->earlier_line, SHOW(r->column),
+               plan_only_put(only, r->column->name, "VALUES"), CONFIRM(d, r->column));
+}
+
 void doubts_ids_add(struct plan *p, const struct plan_row *row, plan_doubt_fn on_doubt, void *arg)
 {
-    const struct plan_trades *t = &p->trades;
+    struct plan_trades *t = &p->trades;
     struct plan_trade trade = { .ns = row->fields->ns, .line = row->line };
     struct plan_trade *slot = trade_read(p, row, &trade);
 
@@ -145,21 +149,36 @@ void doubts_ids_add(struct plan *p, const struct plan_row *row, plan_doubt_fn on
         trade.cell[i % PLAN_TRADE_CELLS] += t->is_said[i] ? 0 : (uint8_t)digest;
     }
     const struct plan_trade earlier = *slot;
+    const uint64_t apart_ns = MAX(earlier.ns, trade.ns) - MIN(earlier.ns, trade.ns);
 
     *slot = trade;
-    if (!is_same_trade(&earlier, &trade) || earlier.unsaid == trade.unsaid ||
-        earlier.said != trade.said)
+    if (earlier.key != trade.key || earlier.said != trade.said || apart_ns >= FORM_DAY_NS / 2)
         return;
-    const struct doubts d = { .plan = p, .on_doubt = on_doubt, .arg = arg };
-    const struct survey_column *c = column_find(p, &earlier, &trade);
-    const struct wire id = wire_find(row->detail, sluice_v1_Trade_trade_id_tag);
-    char only[PLAN_OPTION_BYTES];
+    const bool has_price = digits_of(earlier.price >> 1) == digits_of(trade.price >> 1),
+               has_size = apart_ns <= SOON_NS && digits_of(earlier.size) == digits_of(trade.size),
+               is_plain = apart_ns == 0 || (has_price && has_size),
+               is_alike = is_plain || has_price || has_size;
 
-    doubts_say(
-        &d,
-        "line %ju: the trade id \"%.*s\" is also in line %ju, and the two rows differ in %s, "
-        "so one trade may count twice: %s sends only some rows, and %s says that each row "
-        "is a trade of its own",
-        (uintmax_t)row->line, (int)wire_left(&id), (const char *)id.at, (uintmax_t)earlier.line,
-        SHOW(c), plan_only_put(only, c->name, "VALUES"), CONFIRM(&d, c));
+    t->reused += !is_alike;
+    if (!is_alike || earlier.unsaid == trade.unsaid)
+        return;
+    const struct wire id = wire_find(row->detail, sluice_v1_Trade_trade_id_tag);
+    struct plan_repeat repeat = { .line = row->line,
+                                  .earlier_line = earlier.line,
+                                  .column = column_find(p, &earlier, &trade) };
+
+    snprintf(repeat.id, sizeof repeat.id, "%.*s", (int)wire_left(&id), (const char *)id.at);
+    if (is_plain)
+        repeat_say(&(struct doubts){ .plan = p, .on_doubt = on_doubt, .arg = arg }, &repeat);
+    else if (t->alike++ == 0)
+        t->first_alike = repeat;
+}
+
+/* Where each session or venue numbers its trades from 1, a few of them are alike by chance. */
+void doubts_ids_check(const struct doubts *d)
+{
+    const struct plan_trades *t = &d->plan->trades;
+
+    if (t->alike > 0 && t->reused <= 2 * t->alike)
+        repeat_say(d, &t->first_alike);
 }

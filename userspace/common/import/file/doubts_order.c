@@ -143,14 +143,21 @@ static bool ends_before_beginning(const struct plan_order *o, bool is_newest_fir
     return false;
 }
 
+/* Does the written date go back with each jump? Then the sessions are only listed out of order. */
+static bool has_dated_jumps(const struct doubts *d, const struct plan_steps *against)
+{
+    return d->plan->options.time_zone != NULL && (d->time->kinds & SURVEY_ZONED) == 0 &&
+           against->within_day == 0 && against->of_hours >= against->jumps;
+}
+
 /* Returns a line in which the time jumps back by hours, if it does so on many days. In a file of a
  * single day, the jump must stay within the date, and be longer than any break. Otherwise 0. */
 static uint64_t daily_turn_find(const struct doubts *d, const struct plan_steps *along,
                                 const struct plan_steps *against)
 {
     const struct plan_order *o = &d->plan->order;
-    const bool is_daily =
-                   against->turns > 0 && against->jumps >= 2 && 4 * against->turns >= along->days,
+    const bool is_daily = against->turns > 0 && against->jumps >= 2 &&
+                          4 * against->turns >= along->days && !has_dated_jumps(d, against),
                is_one_night = against->within_day == against->all && !d->time->is_on_given_day &&
                               along->days <= o->series &&
                               ends_before_beginning(o, along == &o->earlier);

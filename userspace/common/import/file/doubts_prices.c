@@ -76,10 +76,18 @@ static bool is_same_period(struct bar_prices older, struct bar_prices newer)
            fabs(newer.open - older.close) > 4 * fabs(newer.close - older.close);
 }
 
+/* Real bars of a market with two prices may all have the same open, high and low. */
+static bool only_bounces(struct bar_prices older, struct bar_prices newer)
+{
+    return MAX(older.close, newer.close) == newer.high &&
+           MIN(older.close, newer.close) == newer.low && newer.high == older.high &&
+           newer.low == older.low;
+}
+
 static void bar_add(struct plan_prices *p, struct bar_prices older, struct bar_prices newer)
 {
     if (is_same_period(older, newer))
-        p->snapshots += newer.close != older.close;
+        p->snapshots += newer.close != older.close && !only_bounces(older, newer);
     else
         p->fresh_bars++;
 }

@@ -85,6 +85,7 @@ void doubts_spelling_check(const struct doubts *d, const struct survey_column *c
 void doubts_symbol_check(const struct doubts *d);
 void doubts_order_check(const struct doubts *d);
 void doubts_prices_check(const struct doubts *d);
+void doubts_ids_check(const struct doubts *d);
 /* Do the chosen times seem to be of a 12-hour clock without AM and PM? */
 bool doubts_has_short_clock(const struct doubts *d);
 /* Does the column move only one way within each symbol, as a running total does? */

@@ -602,6 +602,7 @@ int plan_settle(struct plan *p, struct layout *l)
     memset(p->mended, 0, sizeof p->mended);
     memset(&p->order, 0, sizeof p->order);
     memset(&p->prices, 0, sizeof p->prices);
+    p->trades.alike = p->trades.reused = 0;
     const int rc = plan_make(p, l, &given);
 
     if (rc < 0 || !plan_mends_find(p, l, &given))

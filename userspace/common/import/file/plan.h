@@ -83,6 +83,13 @@ struct plan_trades {
     uint16_t column[CSV_COLUMNS_MAX];
     bool is_said[CSV_COLUMNS_MAX]; /* of each of these: an option names it */
     uint64_t plans;                /* is part of each key, so the slots are never cleared */
+    /* Ids that have come again within hours: for what may be the same trade, and for another. */
+    uint64_t alike, reused;
+    struct plan_repeat {
+        uint64_t line, earlier_line;
+        const struct survey_column *column; /* in which the rows differ */
+        char id[SURVEY_VALUE_BYTES];
+    } first_alike;
     struct plan_trade {
         uint64_t key, ns, line, price, size;
         uint32_t said, unsaid;          /* digests of those columns */

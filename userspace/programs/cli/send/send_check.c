@@ -271,7 +271,14 @@ static int pipe_refuse(struct send_events *e)
                       "from the last one, once it has ended, and --row-order oldest as they come");
 }
 
-/* A stream of an exchange's messages may begin with its latest trades, newest first. */
+/* A stream of an exchange's messages may begin with its latest trades, newest first, and may list
+ * the trades of each message so. */
+static bool is_stream(const struct send_events *e)
+{
+    return e->mapped != NULL && e->is_json && !e->is_planned && !e->layout.is_list &&
+           e->input.list_depth == 0;
+}
+
 int send_order_add(struct send_events *e, const struct row_fields *f, uint64_t series)
 {
     if (e->options->row_order != SEND_ORDER_UNSAID)
@@ -279,10 +286,7 @@ int send_order_add(struct send_events *e, const struct row_fields *f, uint64_t s
     row_order_add(&e->order, f, series);
     if (e->unpack.is_file || !row_order_is_plainly_reversed(&e->order))
         return 0;
-    const bool is_stream = e->mapped != NULL && e->is_json && !e->is_planned &&
-                           !e->layout.is_list && e->input.list_depth == 0;
-
-    return is_stream ? 0 : pipe_refuse(e);
+    return is_stream(e) ? 0 : pipe_refuse(e);
 }
 
 int send_order_end(struct send_events *e, uint64_t events_max)
@@ -293,22 +297,28 @@ int send_order_end(struct send_events *e, uint64_t events_max)
                                                ? ROW_ORDER_REVERSED
                                                : row_order_judge(&e->order);
 
-    if (verdict == ROW_ORDER_AS_LISTED)
+    if (verdict == ROW_ORDER_AS_LISTED || (verdict == ROW_ORDER_AGAINST_IDS && is_stream(e)))
         return 0;
     /* A mapping may make several events of one book, or build it from the rows before. */
-    if (verdict == ROW_ORDER_MIXED || (e->order.has_loose_books && e->mapped && !e->is_planned)) {
+    if (verdict != ROW_ORDER_REVERSED ||
+        (e->order.has_loose_books && e->mapped && !e->is_planned)) {
         e->doubts_batch = true;
-        return send_doubt(e,
-                          "%s, so the order of rows with one time is unknown: sort the rows, or "
-                          "send each part as a file of its own. --row-order newest says that such "
-                          "rows are listed newest first, and --row-order oldest that they are not",
-                          verdict == ROW_ORDER_MIXED
-                              ? "some rows are newest first, and others oldest first"
-                              : "order books are listed newest first");
+        return send_doubt(
+            e,
+            "%s, so the order of rows with one time is unknown: sort the rows, or "
+            "send each part as a file of its own. --row-order newest says that such "
+            "rows are listed newest first, and --row-order oldest that they are not",
+            verdict == ROW_ORDER_MIXED ? "some rows are newest first, and others oldest first"
+            : verdict == ROW_ORDER_AGAINST_IDS ? "the times ascend, but the ids of one time descend"
+                                               : "order books are listed newest first");
     }
-    if (e->unpack.is_file)
-        *digest_map_add(&e->reversed, member_key(e)) = events_max;
-    return e->unpack.is_file || !e->order.has_loose_ties ? 0 : pipe_refuse(e);
+    if (!e->unpack.is_file)
+        return e->order.has_loose_ties ? pipe_refuse(e) : 0;
+    if (!e->options->quiet && !e->options->dry_run &&
+        digest_map_find(&e->reversed, member_key(e)) == NULL)
+        fprintf(stderr, "sluice send: %s: is newest first, and is sent from its end\n", e->name);
+    *digest_map_add(&e->reversed, member_key(e)) = events_max;
+    return 0;
 }
 
 static int stack_fail(struct send_events *e, int error)
