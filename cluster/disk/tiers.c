@@ -206,7 +206,9 @@ static int open_file(struct disk *d, const char *name, bool create)
         if (file == 0)
             file = open_packed(d, &s);
     }
-    if (file == -ENOENT && s.epoch == TIERS_LOST_EPOCH)
+    /* A record after the base lacks its local file, not just a stub. */
+    if (file == -ENOENT && (s.epoch == TIERS_LOST_EPOCH ||
+                            (s.epoch == TIERS_AWAY_EPOCH && s.first >= tiers_first_local(d))))
         return text_fail(packed_error(), PACK_ERROR_BYTES, -EILSEQ,
                          "the file with the entries from index %" PRIu64 " on is missing", s.first);
     if (file == -ENOENT && s.epoch == TIERS_AWAY_EPOCH) {

@@ -311,20 +311,22 @@ static int merge(struct segment_list *to, const struct segment_list *files,
     return 0;
 }
 
-/* The log begins after its base, so a later first record means that a pack is missing. The base is
- * read after the directory, because it is written before anything is removed. */
-static int add_lost_beginning(struct segment_list *to, struct disk *d, uint64_t first)
+uint64_t tiers_first_local(struct disk *d)
 {
     uint64_t base = 0;
-    int e;
+    const int e = pack_marker_exists(d) ? base_read_index(d, &base) : -ENODATA;
 
-    if (d->tiers->reach == TIERS_LOCAL || first == 1 || first == UINT64_MAX ||
-        !pack_marker_exists(d))
+    return e == 0 || e == -ENOENT ? base + 1 : UINT64_MAX;
+}
+
+/* The log begins after its base, so a later first record means that a pack is missing. */
+static int add_lost_beginning(struct segment_list *to, struct disk *d, uint64_t first)
+{
+    if (d->tiers->reach == TIERS_LOCAL || first == 1 || first == UINT64_MAX)
         return 0;
-    e = base_read_index(d, &base);
-    return (e == 0 || e == -ENOENT) && base + 1 < first
-               ? add_unknown(to, base + 1, SEGMENT_PACKED, 0)
-               : 0;
+    const uint64_t expected = tiers_first_local(d);
+
+    return expected < first ? add_unknown(to, expected, SEGMENT_PACKED, 0) : 0;
 }
 
 static int add_tiers(struct segment_list *list, struct disk *d, struct detail detail)

@@ -50,6 +50,9 @@ int tiers_open_copy(struct disk *d, uint64_t index, struct segment *ret);
 /* The last local pack with one of these records that is too damaged to be listed, or NULL. */
 const struct pack_name *tiers_unlisted_pack(const struct segment_list *list, uint64_t first,
                                             uint64_t last);
+/* The record with which the local files of a log with packs have to begin, or UINT64_MAX if that is
+ * not known. Call it after the directory was read: a base is written before anything is removed. */
+uint64_t tiers_first_local(struct disk *d);
 /* The key in the pack that has the segment. */
 int tiers_hash_key(struct disk *d, const struct segment *s, uint8_t ret[HASH_KEY_BYTES]);
 /* A section of the segment in its stub, which the caller frees. -ENODATA: there is none. */

@@ -196,8 +196,10 @@ int repair_segment(struct cluster *c, const struct log_damage *d)
     if (d->to <= c->engine->begins.archived || (is_alone && repair_has_bucket(c)))
         cluster_want_pack(c, d->first);
     if (is_alone) {
-        cluster_note(r->note, "repair",
-                     "damaged, and there is no other node that could have it: %s", what(d, text));
+        cluster_note(r->note, "repair", "damaged, and %s: %s",
+                     repair_has_bucket(c) ? "will be fetched from the archive if it has a good copy"
+                                          : "there is no other node that could have it",
+                     what(d, text));
         return -ENOTSUP;
     }
     begin(c, d);

@@ -394,8 +394,8 @@ static int check_one(const struct check *c, size_t i, struct log_damage *ret)
     return e;
 }
 
-/* The log's first pack cannot be opened, so no segment shows that records are missing. Only
- * the log's owner knows the digest before them. */
+/* The log's first pack is gone or cannot be opened, so no segment shows that records are missing.
+ * Only the log's owner knows the digest before them. */
 static int check_first_pack(const struct check *c, uint64_t first, struct log_damage *ret)
 {
     const struct damage_place place = { .at = c->list.at,
@@ -405,6 +405,17 @@ static int check_first_pack(const struct check *c, uint64_t first, struct log_da
     assert(c->list.n > 0 && first < c->list.at[0].first);
     return damage_missing(c->disk, &place, first, c->list.at[0].first - 1, c->list.at, c->buf, ret)
                ?: -EILSEQ;
+}
+
+/* The first record that is missing before the listed segments, if `from` lies before them; or 0. */
+static uint64_t first_lost(const struct check *c, uint64_t from)
+{
+    if (c->list.n == 0 || from >= c->list.at[0].first)
+        return 0;
+    const struct pack_name *unlisted = tiers_unlisted_pack(&c->list, from, from);
+    const uint64_t first = unlisted != NULL ? unlisted->first : tiers_first_local(c->disk);
+
+    return first < c->list.at[0].first ? first : 0;
 }
 
 #define CHECKS_SHARE 100u /* a check with a pace continues through this part of the segments */
@@ -421,14 +432,14 @@ static int check_range(struct check *c, uint64_t from, uint64_t to, struct log_d
     c->buf = aligned_alloc(LOG_ALIGN, SCAN_BYTES);
     e = c->buf != NULL ? segment_list_read(&c->list, c->disk) : -ENOMEM;
     if (e == 0) {
-        const struct pack_name *unlisted = tiers_unlisted_pack(&c->list, from, from);
+        const uint64_t lost = first_lost(c, from);
 
         while (i + 1 < c->list.n && c->list.at[i + 1].first <= from)
             i++;
         e = i + 1 < c->list.n ? 0 : -ENOENT;
-        if (unlisted != NULL && c->list.n > 0 && from < c->list.at[0].first) {
+        if (lost != 0) {
             *ret_next = c->list.at[0].first;
-            e = check_first_pack(c, unlisted->first, damage);
+            e = check_first_pack(c, lost, damage);
         }
         if (e == 0 && c->pace != NULL) { /* a long directory is not read again for each segment */
             size_t last = i + c->list.n / CHECKS_SHARE;

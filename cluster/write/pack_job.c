@@ -175,14 +175,34 @@ int pack_job_name(const struct pack_job *j, struct disk *d)
     return d->ops->rename(d, PACK_TEMPORARY, name);
 }
 
+/* A start overlooks a gap in the middle of a long log, so the log's list may have it, too. */
+static int enter_overlooked(const struct pack_job *j, struct segment_list *list, struct disk *d)
+{
+    const struct segment *before = segment_list_find(list, j->name.last);
+    struct packed *p;
+    int e;
+
+    if (before == NULL || before->first >= j->name.first || !leads_into(j, list, d))
+        return 0;
+    e = packed_open(&p, d, d->tiers->cache, &j->name, PACK_TEMPORARY);
+    if (e < 0)
+        return e;
+    e = pack_list_segments(list, &j->name, p->pack);
+    packed_close(p);
+    qsort(list->at, list->n, sizeof *list->at, segment_compare);
+    return e;
+}
+
 int pack_job_commit(struct pack_job *j, struct log *l)
 {
     struct disk *d = l->disk;
     int e;
 
-    if (l->error < 0 || j->name.first <= l->config.base.index || j->name.last >= l->persisted ||
-        !is_current(j, &l->segments, d))
+    if (l->error < 0 || j->name.first <= l->config.base.index || j->name.last >= l->persisted)
         return -ESTALE;
+    e = j->is_unlisted ? enter_overlooked(j, &l->segments, d) : 0;
+    if (e < 0 || !is_current(j, &l->segments, d))
+        return e ?: -ESTALE;
 #ifdef PLANT_PACK_REMOVES_FIRST
     remove_replaced(j, d);
 #endif

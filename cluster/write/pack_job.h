@@ -36,7 +36,7 @@ struct pack_policy {
 struct pack_job {
     struct pack_request request;
     bool uses_stripes; /* for the segments that are not packed yet */
-    bool is_unlisted;  /* it replaces a pack that cannot be opened, by the bucket's segments */
+    bool is_unlisted;  /* it replaces a missing or unreadable pack by the bucket's segments */
     struct pack_name name;
     uint64_t bytes; /* of the new file */
     struct pack_range range;

@@ -3,7 +3,8 @@
  *
  * A segment is due soon if it is small or mostly padding, and otherwise when it is old or the disk
  * fills. Small packs next to it are joined with it, so a quiet log has few files. A pack is written
- * again if a repaired segment hides a part of it, or retention has dropped one.
+ * again if a repaired segment hides a part of it, or retention has dropped one. Missing segments
+ * get a new pack if the scrub asks for that.
  */
 #include "cluster/write/pack_job.h"
 
@@ -245,12 +246,28 @@ static void make_job(struct pack_job *ret, const struct look *l, const struct sp
     }
 }
 
+/* The last record of the missing segments that begin with this record, or 0 if none is missing
+ * there. The header of the next listed segment tells where the one before it began. */
+static uint64_t gap_end(const struct look *l, uint64_t first)
+{
+    const struct segment *before = segment_list_find(&l->list, first);
+    const size_t next = before != NULL ? (size_t)(before - l->list.at) + 1 : 0;
+    const struct segment_header *h = l->page;
+    uint64_t bytes;
+
+    if (first == 0 || next == l->list.n || (before != NULL && before->first == first) ||
+        read_page(l, next, 0, &bytes) < 0)
+        return 0;
+    return h->previous_first >= first ? l->list.at[next].first - 1 : 0;
+}
+
 int pack_job_plan(struct pack_job *ret, struct disk *d, struct pack_policy *policy)
 {
     struct look l = { .disk = d, .policy = policy, .page = aligned_alloc(LOG_ALIGN, LOG_ALIGN) };
     int e = l.page != NULL ? tiers_list_reached(&l.list, d) : -ENOMEM;
     const struct pack_name *unlisted =
         tiers_unlisted_pack(&l.list, policy->rewrite, policy->rewrite);
+    const uint64_t gap_last = unlisted == NULL ? gap_end(&l, policy->rewrite) : 0;
     size_t due;
 
     while (l.end + 1 < l.list.n && l.list.at[l.end + 1].first - 1 <= policy->last)
@@ -265,6 +282,10 @@ int pack_job_plan(struct pack_job *ret, struct disk *d, struct pack_policy *poli
                                   .is_unlisted = true,
                                   .pack = { *unlisted },
                                   .packs = 1 };
+        e = 1;
+    } else if (e == 0 && gap_last != 0 && gap_last <= policy->last) {
+        *ret = (struct pack_job){ .request = { .first = policy->rewrite, .last = gap_last },
+                                  .is_unlisted = true };
         e = 1;
     } else if (e == 0) {
         const struct span s = due < l.end ? choose(&l, due) : choose_tiny(&l);

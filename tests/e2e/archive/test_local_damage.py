@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
-from archive_rig import LARGE, packs_of, send_large, state
+from archive_rig import LARGE, freed, packs_of, send_large, state
 from kept_node import events_of
 from sluice_cluster import Cluster
 from sluice_node import WORK, Node, wait_until
@@ -70,9 +70,9 @@ def verify(node: Node) -> None:
     node.cli("log", "verify", node.data, "--config", node.config)
 
 
-def query(node: Node) -> bool:
+def query(node: Node, records: int = RECORDS) -> bool:
     done = node.cli("query", "--order", "log", "--source", "large", code=None)
-    assert done.returncode != 0 or done.stdout.count(b"\n") == RECORDS * LARGE
+    assert done.returncode != 0 or done.stdout.count(b"\n") == records * LARGE
     return done.returncode == 0
 
 
@@ -125,7 +125,7 @@ def test_a_start_is_refused_without_a_good_copy(fault: str, words: str) -> None:
 
 
 @pytest.mark.parametrize("reader, place", [(query, "middle"), (export, "head"), (subscription, "middle"),
-                                           (query, "truncated")])
+                                           (query, "truncated"), (query, "deleted"), (subscription, "deleted")])
 def test_damage_that_a_reader_meets_is_repaired_from_the_bucket(reader: Callable[[Node], bool], place: str) -> None:
     node, events = filled("%s-%s" % (reader.__name__, place))
     with node:
@@ -137,7 +137,65 @@ def test_damage_that_a_reader_meets_is_repaired_from_the_bucket(reader: Callable
     verify(node)
 
 
-@pytest.mark.parametrize("ending, place", [(".pack", "middle"), (".pack", "truncated"), (".seg", "middle")])
+def damage_of(node: Node) -> str:
+    return "".join(p["text"] for p in node.json("status")["problems"] if p["code"] == "log_damaged")
+
+
+def test_a_deleted_pack_is_a_problem_until_the_bucket_gives_it() -> None:
+    node, events = filled("waits")
+    copy = packs_of(pathlib.Path(node.keys["archive.url"]))[0][2]
+    good = copy.read_bytes()
+    with node:
+        DAMAGE["middle"](copy)
+        packed(node).unlink()
+        assert b"repeat the query" in node.cli("query", "--source", "large", code=4).stderr
+        wait_until(lambda: "will be fetched from the archive" in damage_of(node), "the damage is a problem")
+        node.heard("cannot be packed yet")
+        node.cli("status", "--check", code=1)
+        copy.write_bytes(good)
+        wait_until(lambda: not damage_of(node), "the problem ends")
+        assert events_of(node) == events and "no other node" not in node.stderr()
+    verify(node)
+
+
+def test_a_deleted_pack_after_archived_records_is_not_taken_for_a_missing_stub() -> None:
+    node, _ = filled("freed")
+    keys = node.keys
+    node.configure({**keys, "archive.pack_bytes": "256KiB", "archive.local_days": 0})
+    with node:
+        freed(node, RECORDS // 2)
+    node.configure(keys)
+    with node:
+        last = send_large(node, "more", RECORDS)
+        wait_until(lambda: state(node).safe_index >= last, "the bucket has the events")
+        pack, events = packed(node), events_of(node)
+        assert files(node, ".stub") and "damaged" not in node.stderr()
+        pack.unlink()
+        assert b"catalog" not in node.cli("query", "--source", "more", code=None).stderr
+        node.heard("whole again, from the archive")
+        assert events_of(node) == events
+    verify(node)
+
+
+def test_a_deleted_pack_in_the_middle_is_repaired_from_the_bucket() -> None:
+    node, _ = filled("gap")
+    with node:
+        records = RECORDS
+        while len(files(node, ".pack")) < 3:  # small packs are joined
+            last = send_large(node, "large", RECORDS)
+            records += RECORDS
+            wait_until(lambda: len(files(node, ".seg")) == 1, "the log is packed")
+        wait_until(lambda: state(node).safe_index >= last, "the bucket has the events")
+        assert "damaged" not in node.stderr()
+        files(node, ".pack")[1].unlink()
+        query(node, records)
+        node.heard("whole again, from the archive")
+        assert query(node, records) and not damage_of(node)
+    verify(node)
+
+
+@pytest.mark.parametrize("ending, place", [(".pack", "middle"), (".pack", "truncated"), (".pack", "deleted"),
+                                           (".seg", "middle")])
 def test_damage_that_a_query_meets_is_repaired_from_another_node(ending: str, place: str) -> None:
     waits = {} if ending == ".pack" else {"log__pack_after_s": 3600, "log__pack_padded_after_s": 3600}
     cluster = Cluster("peers-" + place + ending, 3, tls=False, **{**KEYS, **waits})

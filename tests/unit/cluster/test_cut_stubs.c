@@ -17,6 +17,7 @@
 
 #include "cluster/read/pack_segments.h"
 #include "cluster/log/segment.h"
+#include "cluster/disk/base.h"
 #include "cluster/disk/stub.h"
 #include "cluster/raft/consensus.h"
 #include "store/dedupe/archived.h"
@@ -190,7 +191,12 @@ static void records_after_a_cut_stub_are_an_error_until_they_have_one(void **sta
     const uint64_t first = free_to(0) + 1, base = free_to(2);
     struct log_record r;
     const void *payload;
+    struct log_base freed = { .at.index = base, .bytes = 8, .state = (uint8_t[8]){ 0 } };
+    struct disk *d;
 
+    assert_int_equal(disk_real_open_beside(&d, node.dir), 0);
+    assert_int_equal(base_write(d, &freed), 0); /* without it, the records count as lost */
+    d->ops->fini(d);
     assert_int_equal(log_reader_get(reader, first - 1, NULL, LOG_RECORD_BYTES_MAX, &r, &payload),
                      0);
     assert_int_equal(log_reader_get(reader, first, NULL, LOG_RECORD_BYTES_MAX, &r, &payload),

@@ -473,7 +473,7 @@ static void segments_that_are_mended_after_a_start_are_packed_again(void **state
     assert_int_equal(t.disk->ops->remove(t.disk, name), -ENOENT);
 }
 
-static void a_missing_pack_is_damage_to_readers_wherever_it_was(void **state)
+static void a_missing_pack_is_damage_and_is_replaced_wherever_it_was(void **state)
 {
     for (size_t lost = 0; lost < 3; lost++) {
         struct segment_list list;
@@ -489,12 +489,25 @@ static void a_missing_pack_is_damage_to_readers_wherever_it_was(void **state)
         assert_int_equal(segment_list_read(&list, t.disk), 0);
         pack_name_format(&list.pack[lost], name);
         segment_list_fini(&list);
+        upload(1, 15);
+        struct segment_list *known = &t.log->segments;
+
         test_disk_drop(t.disk, name);
         tiers_set_reach(t.disk, TIERS_READER);
         assert_int_equal(segment_list_read(&list, t.disk), 0);
         assert_true(list.n == 7 && list.at[lost].first == 5 * lost + 1);
         segment_list_fini(&list);
         assert_int_equal(read_record(5 * lost + 2), -EILSEQ);
+        tiers_set_reach(t.disk, TIERS_LOCAL);
+        assert_int_equal(log_check_segments(t.disk, 1, 15, 1 << 20, &t.damage), -EILSEQ);
+        assert_true(t.damage.missing && t.damage.first == 5 * lost + 1);
+        if (lost == 1) /* as if a start had overlooked the gap */
+            memmove(known->at + 1, known->at + 2, (--known->n - 1) * sizeof *known->at);
+        assert_int_equal(run_job(&(struct pack_policy){ .last = 15, .rewrite = t.damage.first },
+                                 PACK_FROM_FRAMES),
+                         1);
+        assert_int_equal(known->n, 7);
+        assert_int_equal(reopen(), RECORDS);
     }
 }
 
@@ -760,7 +773,7 @@ int main(void)
         TEST(a_pack_that_cannot_be_listed_is_replaced_while_the_log_is_open),
         TEST(a_lost_pack_comes_from_the_bucket_as_a_pack),
         TEST(segments_that_are_mended_after_a_start_are_packed_again),
-        TEST(a_missing_pack_is_damage_to_readers_wherever_it_was),
+        TEST(a_missing_pack_is_damage_and_is_replaced_wherever_it_was),
         TEST(the_first_pack_is_missed_also_after_a_base_and_as_the_only_one),
         TEST(a_new_pack_is_read_while_the_damaged_one_is_still_there),
         TEST(a_damaged_pack_goes_with_the_segments_that_stand_in_for_it),

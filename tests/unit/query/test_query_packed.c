@@ -432,6 +432,25 @@ static int remove_stub(void *arg, const struct pack_name *name)
     return unlinkat(((struct rig *)arg)->h->fd, text, 0);
 }
 
+static void write_base(struct rig *r, uint64_t index, uint64_t event_ns_max)
+{
+    struct cluster_checkpoint *k = calloc(1, sizeof *k);
+    struct log_base base;
+    struct disk *d;
+
+    k->message.has_genesis = true;
+    k->message.configuration.size = 1;
+    k->message.events_by_type_count = BLOCK_TYPES;
+    k->message.index = index;
+    k->message.event_ns_max = event_ns_max;
+    assert_int_equal(checkpoint_make_base(k, &base), 0);
+    assert_int_equal(disk_real_open(&d, r->h->dir, 1), 0);
+    assert_int_equal(base_write(d, &base), 0);
+    d->ops->fini(d);
+    free(base.state);
+    free(k);
+}
+
 static void packs_without_summaries_are_read_and_missing_ones_are_an_error(void **state)
 {
     struct query q = { .to_ns = UINT64_MAX, .last = UINT64_MAX };
@@ -451,6 +470,7 @@ static void packs_without_summaries_are_read_and_missing_ones_are_an_error(void 
     parts_close(r->parts);
     assert_int_equal(sealed_list_read(&list, r->h->fd), 0);
     assert_int_equal(remove_stub(r, &list.at[0].pack), 0);
+    write_base(r, list.at[1].next - 1, UINT64_MAX); /* without it, the records count as lost */
     sealed_list_fini(&list);
     assert_int_equal(parts_open(&r->parts, r->h->dir, true), 0);
     assert_int_equal(query_counts(r->parts, &q, GROUP_NONE, &groups, &n, &result), -EREMOTEIO);
@@ -583,25 +603,6 @@ static void expired_events_are_not_downloaded(void **state)
     assert_int_equal(parts_open(&r->parts, r->h->dir, true), 0);
     r->n = 0;
     model_expect_bars(r, &q, 1);
-}
-
-static void write_base(struct rig *r, uint64_t index, uint64_t event_ns_max)
-{
-    struct cluster_checkpoint *k = calloc(1, sizeof *k);
-    struct log_base base;
-    struct disk *d;
-
-    k->message.has_genesis = true;
-    k->message.configuration.size = 1;
-    k->message.events_by_type_count = BLOCK_TYPES;
-    k->message.index = index;
-    k->message.event_ns_max = event_ns_max;
-    assert_int_equal(checkpoint_make_base(k, &base), 0);
-    assert_int_equal(disk_real_open(&d, r->h->dir, 1), 0);
-    assert_int_equal(base_write(d, &base), 0);
-    d->ops->fini(d);
-    free(base.state);
-    free(k);
 }
 
 static int each_any(void *arg, const struct event_out *event) { return 0; }

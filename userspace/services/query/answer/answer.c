@@ -454,7 +454,8 @@ const char *query_sentence(int e)
 {
     switch (e) {
     case -EILSEQ:
-        return "the log is damaged where this query reads it (see sluice log verify)";
+        return "the log is damaged where this query reads it; a running node now tries to repair "
+               "it, so repeat the query (see sluice status, or sluice log verify)";
     case -ENOENT:
         return "files of the log were removed while they were read: ask again";
     case -ETIME:
