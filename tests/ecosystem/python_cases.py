@@ -230,7 +230,8 @@ def like_the_command():
     common = trades(999).drop(columns=["price", "size"]).assign(id=lambda f: f.index)
     cents = 100 + np.arange(999) / 100
     ask = pd.Series(cents).round(2).where(common.index % 5 > 0)
-    tables = {"trades": ticks(17000).to_pandas(types_mapper=pd.ArrowDtype).assign(region="EU", session="day"),
+    day = ticks(17000).to_pandas(types_mapper=pd.ArrowDtype).assign(region="EU", session="day")
+    tables = {"trades": day.assign(trade_id=day["id"].where(day["trade_id"] != "", "")),  # no trade is there twice
               "quotes": common.assign(bid_price=99.5, bid_size=3, ask_price=ask, ask_size=ask * 0 + 7),
               "bars": common[:99].assign(open=2, high=2.5, low=1.25, close=2, volume=0.5, length_ns=10 ** 9)}
     for name, frame in tables.items():
