@@ -68,7 +68,7 @@ struct plan_order {
     uint64_t new_days, new_day_line; /* steps to a later day than the series has had */
 };
 
-/* What the prices of each series have done; see doubts_prices.c. */
+/* The movements of the prices of each series; see doubts_prices.c. */
 struct plan_prices {
     bool has_negative;
     uint64_t near_flips, far_flips; /* of the sign: near zero, and far from it */

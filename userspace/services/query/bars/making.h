@@ -55,7 +55,7 @@ struct stale_minute {
     uint64_t minute, symbol;
 };
 
-/* What a query has found out about a name, as a venue or as a source. */
+/* The facts that a query has found about a name, as a venue or as a source. */
 struct name_facts {
     /* NULL until they are needed: the calendar of this venue, and that of this source's events
      * without a venue. */
