@@ -21,7 +21,7 @@ from google.protobuf.descriptor import FieldDescriptor as Field
 
 import arrow_reader
 from openapi import check_response
-from random_schema import MESSAGE, Time, as_json, is_map, is_single, random_message, random_proto, values
+from random_schema import MESSAGE, Digits, Time, as_json, is_map, is_single, random_message, random_proto, values
 from rule_rig import lines, reaches
 from schema_rig import FIRM, Proto, event, execution
 from sluice_node import (SEED, Node, Stream, ev, expect, expect_equal, field, free_port, number_field, stored, trade,
@@ -78,10 +78,11 @@ def cell_of(value: Any) -> Any:
 def check_field(node: Node, rng: random.Random, wanted: dict[str, Row], path: tuple[str, ...], in_list: bool) -> None:
     name, have = ".".join(("thing", *path)), {ident: found_at(row, path) for ident, row in wanted.items()}
     seen = [value for found in have.values() for value in found]
-    sample = rng.choice(seen) if seen else None
+    named = [value for value in seen if not isinstance(value, Digits)]  # a pattern cannot have an unknown enum value
+    sample = rng.choice(named) if named else None
     written = str(sample) if is_number(sample) else json.dumps(sample)
     questions = [('{"exists": false}', lambda found: not found)]
-    if seen:
+    if named:
         questions.append((written, lambda found: sample in found))
     if is_number(sample):
         questions.append(('{"numeric": [">", %s]}' % written,
