@@ -98,7 +98,7 @@ A, B = trades(), trades(symbol="B")
 DAYS = [[row | {"time": START + 86400 * day + 3600 * (i // 2)} for i, row in enumerate(A[first:first + n])]
         for day, (first, n) in enumerate((11 * (d // 5) + 2 * (d % 5), 2 + (d % 5 == 4)) for d in range(19))]
 LATE_B = [row | {"time": row["time"] - 7} for row in B]
-LISTINGS = {
+LISTINGS: dict[str, list[Row]] = {
     "oldest first": A,
     "newest first": A[::-1],
     "with trade ids": trades(trade_id=range(900, 940))[::-1],
@@ -110,8 +110,8 @@ LISTINGS = {
     **{f"by a stable sort, with ids like {form}": by_time(trades(trade_id=(
         form.format(n) for n in range(0xfe0, 0x2000, step))), reverse=True)
        for form, step in (("0001f4e8.{:08x}.01.01", 1), ("{:X}-B", 1), ("7-{}", 97))},
-    "the newest day first": sum(DAYS[::-1], []),
-    "days, all newest first": sum(DAYS, [])[::-1],
+    "the newest day first": [row for day in DAYS[::-1] for row in day],
+    "days, all newest first": [row for day in DAYS for row in day][::-1],
     "of one time, with falling ids": [row | {"time": START} for row in trades(trade_id=range(900, 940))[::-1]],
     "of one time": [row | {"time": START} for row in A],
     "two symbols by time": by_time(A + B)[::-1],
@@ -137,7 +137,7 @@ def test_send_says_that_it_reverses_a_file(node: Node) -> None:
 
 def busy(late_s: int = 5, **ids: Iterable[Any]) -> list[Row]:
     """Oldest first, with 30 trades in each second, of which one is reported late."""
-    return [row | {"time": START + i // 30 - late_s * (i % 30 == 17)} for i, row in enumerate(trades(900, **ids))]
+    return [row | {"time": START + i // 30 - late_s * (i % 30 == 17)} for i, row in enumerate(trades(900, "A", **ids))]
 
 
 BUSY_PRICES = [row["price"] for row in by_time(busy())]
@@ -153,6 +153,7 @@ def test_many_late_reports_do_not_hide_the_order(node: Node, rows: list[Row]) ->
 
 
 FEW_FAR = by_time(trades(8, trade_id=range(1_000_000, 9_000_000, 123_457)), reverse=True)
+UNKNOWN: dict[str, tuple[list[Row], str, list[int]]]
 UNKNOWN = {"late reports": (busy()[::-1], "newest", BUSY_PRICES),
            "very late reports": (busy(3600)[::-1], "newest", [row["price"] for row in by_time(busy(3600))]),
            "late reports with random ids": (busy(trade_id=random_ids())[::-1], "newest", BUSY_PRICES),
