@@ -191,7 +191,7 @@ def test_cluster():
     refuses_finish(three)
     three.start()
     cluster.healthy()
-    for key, value in ("bars.calendar", "cme"), ("bars.date", "midnight"):
+    for key, value in ("bars.calendar", "cme"), ("bars.date", "midnight"), ("trades.prefer", "a,b"):
         expect(b"do not know this setting" in one.cli("config", "set", key, value, code=4).stderr, key)
     two.cli("cluster", "upgrade", "finish")
     cluster.together()

@@ -476,53 +476,30 @@ static void as_many_lines_as_there_can_be_build_the_same_settings_again(void **s
 static void the_list_of_defaults_is_short_and_says_so(void **state)
 {
     static const char *const keys[] = {
-        "class.trade",
-        "class.quote",
-        "class.orderbook",
-        "class.bar",
-        "class._other",
-        "admit.trade",
-        "admit.quote",
-        "admit.orderbook",
-        "admit.bar",
-        "admit._other",
-        "skew.past_ms",
-        "skew.future_ms",
-        "event.bytes_max",
-        "durability.trade",
-        "durability.quote",
-        "durability.orderbook",
-        "durability.bar",
-        "durability._other",
-        "region.unreachable",
-        "region.wait_ms",
-        "region.stop_after_s",
-        "ingest.paused",
-        "risk.memory_events",
-        "risk.price",
-        "risk.size",
-        "risk.spread",
-        "risk.book",
-        "retention.days",
-        "retention.bytes",
-        "retention.disk_percent",
-        "log.packs",
-        "audit.tree",
-        "gaps.producers",
-        "gaps.wait_ms",
-        "audit.reads",
-        "time.zone",
-        "bars.conditions",
-        "bars.calendar",
-        "bars.date",
-        "envelope.source",
-        "envelope.detail_type",
-        "envelope.account",
-        "envelope.region",
-        "limit.source_per_s",
-        "limit.source_burst",
-        "limit.syn_per_s",
-        "limit.syn_burst",
+        "class.trade",         "class.quote",
+        "class.orderbook",     "class.bar",
+        "class._other",        "admit.trade",
+        "admit.quote",         "admit.orderbook",
+        "admit.bar",           "admit._other",
+        "skew.past_ms",        "skew.future_ms",
+        "event.bytes_max",     "durability.trade",
+        "durability.quote",    "durability.orderbook",
+        "durability.bar",      "durability._other",
+        "region.unreachable",  "region.wait_ms",
+        "region.stop_after_s", "ingest.paused",
+        "risk.memory_events",  "risk.price",
+        "risk.size",           "risk.spread",
+        "risk.book",           "retention.days",
+        "retention.bytes",     "retention.disk_percent",
+        "log.packs",           "audit.tree",
+        "gaps.producers",      "gaps.wait_ms",
+        "audit.reads",         "time.zone",
+        "bars.conditions",     "bars.calendar",
+        "bars.date",           "trades.prefer",
+        "envelope.source",     "envelope.detail_type",
+        "envelope.account",    "envelope.region",
+        "limit.source_per_s",  "limit.source_burst",
+        "limit.syn_per_s",     "limit.syn_burst",
     };
     const struct settings_lines *l = settings_lines(&s);
 
@@ -532,7 +509,23 @@ static void the_list_of_defaults_is_short_and_says_so(void **state)
         assert_string_equal(l->at[i].value, l->at[i].value_default);
     }
     assert_string_equal(l->at[12].value, "16384");
-    assert_string_equal(l->at[44].value, "1000");
+    assert_string_equal(l->at[45].value, "1000");
+}
+
+static void sources_are_preferred_in_the_order_of_their_list(void **state)
+{
+    static const char *const wrong[] = { ",", "a,", ",a", "a, ,b", "a,b,a", " ", "a\tb", "\xff" };
+
+    takes("trades.prefer", " feed , big vendor,fee");
+    assert_string_equal(s.bars.prefer, "feed,big vendor,fee");
+    assert_int_equal(settings_preference(&s.bars, "feed"), 0);
+    assert_int_equal(settings_preference(&s.bars, "big vendor"), 1);
+    assert_int_equal(settings_preference(&s.bars, "fee"), 2);
+    assert_int_equal(settings_preference(&s.bars, "big"), SETTINGS_NOT_PREFERRED);
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
+        assert_int_equal(settings_apply(&s, "trades.prefer", wrong[i]), -EINVAL);
+    takes("trades.prefer", "");
+    assert_int_equal(settings_preference(&s.bars, "feed"), SETTINGS_NOT_PREFERRED);
 }
 
 static void values_are_listed_in_one_form(void **state)
@@ -577,6 +570,7 @@ int main(void)
         cmocka_unit_test_setup(crashes_of_the_table_add_up_until_they_are_cleared, set_up),
         cmocka_unit_test_setup(as_many_lines_as_there_can_be_build_the_same_settings_again, set_up),
         cmocka_unit_test_setup(the_list_of_defaults_is_short_and_says_so, set_up),
+        cmocka_unit_test_setup(sources_are_preferred_in_the_order_of_their_list, set_up),
         cmocka_unit_test_setup(values_are_listed_in_one_form, set_up),
     };
 

@@ -228,6 +228,7 @@ static void fill_settings(struct settings *s)
     settings_takes(s, "bars.conditions", "utp");
     settings_takes(s, "bars.calendar", "cme");
     settings_takes(s, "bars.date", "midnight");
+    settings_takes(s, "trades.prefer", "a,b");
     settings_takes(s, "table.crashes", "3@7");
     settings_takes(s, "envelope.source", "x");
     settings_takes(s, "envelope.detail_type", "x");

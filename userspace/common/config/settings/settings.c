@@ -300,6 +300,7 @@ static const struct settings_family families[] = {
     FAMILY("bars.conditions", bars),
     FAMILY("bars.calendar", bars),
     FAMILY("bars.date", bars),
+    FAMILY("trades.prefer", bars),
     FAMILY("table.crashes", crashes),
     ENVELOPE(source),
     ENVELOPE(detail_type),
@@ -381,7 +382,7 @@ static int change(struct settings *s, const char *key, const char *value, char *
         "admit.TYPE, skew.past_ms, skew.future_ms, event.bytes_max, "
         "durability.TYPE, region.unreachable, region.wait_ms, region.stop_after_s, ingest.paused, "
         "risk.PART, retention.LIMIT, log.packs, audit.PART, gaps.PART, time.zone, "
-        "bars.PART, envelope.MEMBER, source.NETWORK, limit.NAME, "
+        "bars.PART, trades.prefer, envelope.MEMBER, source.NETWORK, limit.NAME, "
         "shadow, and shadow. before a key of "
         "class, admit, source or limit",
         key);

@@ -54,6 +54,8 @@
  *   bars.date            midnight | timestamp  not set: a daily bar with two dates is refused
  *   bars.conditions      none | cta | utp  not set: bars of trades with special sale conditions are
  *                                         refused, unless the query chooses
+ *   trades.prefer        SOURCE,...       not set: trades that two sources may both have are
+ *                                         refused, unless the query chooses
  *   table.crashes        NODE@NS,...      not listed. Adds crashes of the table's writer, and
  *                                         two stop the table
  *   source.<network>     allow | deny     not listed
@@ -191,7 +193,7 @@ static_assert(sizeof(struct settings_admit) == 12 && sizeof(struct settings_sour
                   sizeof(struct settings_overlay) ==
                       2 * SETTINGS_TYPES + SETTINGS_LIMITS + sizeof(struct settings_policy) &&
                   sizeof(struct settings) ==
-                      SETTINGS_TYPES * (4 + SETTINGS_NAME_BYTES) + 124 + 2 * SETTINGS_VALUE_BYTES +
+                      SETTINGS_TYPES * (4 + SETTINGS_NAME_BYTES) + 124 + 3 * SETTINGS_VALUE_BYTES +
                           sizeof(struct settings_crashes) + sizeof(struct settings_envelope) +
                           sizeof(struct settings_policy) + sizeof(struct settings_overlay),
               "no padding: compared as bytes");
@@ -219,7 +221,7 @@ struct setting_line {
  * and in the shadow. */
 #define SETTINGS_TYPES_SET (5u + SETTINGS_TYPES - SETTINGS_CUSTOM_MIN)
 #define SETTINGS_LINES_MAX                                                                         \
-    ((SETTINGS_TYPES - SETTINGS_CUSTOM_MIN) + 29u + 2u * SETTINGS_TYPES_SET +                      \
+    ((SETTINGS_TYPES - SETTINGS_CUSTOM_MIN) + 30u + 2u * SETTINGS_TYPES_SET +                      \
      2u * (2u * SETTINGS_TYPES_SET + SETTINGS_LIMITS + SETTINGS_SOURCES_MAX))
 
 /* Calls line() for every known key, in the order of the table above, then by type number or

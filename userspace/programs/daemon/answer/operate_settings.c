@@ -180,9 +180,9 @@ int pipeline_recent_settings(void *arg, bool history, admin_setting_fn each, voi
  * must be known to support it, even if another node leads. */
 static int check_version(struct pipeline *p, const char *key, char sentence[LOG_ERROR_BYTES])
 {
-    const bool is_new = strcmp(key, SETTINGS_CRASHES_KEY) == 0 ||
-                        strcmp(key, SETTINGS_CALENDAR_KEY) == 0 ||
-                        strcmp(key, SETTINGS_DATE_KEY) == 0;
+    const bool is_new =
+        strcmp(key, SETTINGS_CRASHES_KEY) == 0 || strcmp(key, SETTINGS_CALENDAR_KEY) == 0 ||
+        strcmp(key, SETTINGS_DATE_KEY) == 0 || strcmp(key, SETTINGS_PREFER_KEY) == 0;
     const int node = is_new ? cluster_lacking(p->cluster, PEER_VERSION_CRASHES) : 0;
 
     if (node <= 0)
