@@ -303,8 +303,10 @@ int __wrap_sealed_read_record(const struct sealed_file *f, uint64_t offset, uint
 int __wrap_sealed_read_record(const struct sealed_file *f, uint64_t offset, uint64_t index,
                               void *buf, struct log_record *ret, const void **ret_payload)
 {
-    records_read++;
-    return __real_sealed_read_record(f, offset, index, buf, ret, ret_payload);
+    const int e = __real_sealed_read_record(f, offset, index, buf, ret, ret_payload);
+
+    records_read += e == 0 && ret->type == LOG_EVENTS;
+    return e;
 }
 
 /* The time tells all members of the event. Two symbols take turns, so both are busy. */
@@ -337,6 +339,8 @@ static void write_busy(struct rig *r, bool overlap, bool block_is_segment)
             event_log_seal(&l);
     }
     event_log_close(&l);
+    unpacked_set_limit(0);
+    unpacked_set_limit(UNPACKED_BYTES_DEFAULT);
     assert_int_equal(parts_open(&r->parts, r->h->dir, false), 0);
 }
 
@@ -374,33 +378,17 @@ static void busy_symbols_share_the_records_that_they_read(void **state)
     assert_int_equal(read_busy(*state, true), BLOCKS);
 }
 
-static void blocks_that_overlap_in_time_are_not_read_for_each_event(void **state)
+static void blocks_that_overlap_in_time_are_read_once_for_all_queries(void **state)
 {
-    struct rig *r = *state;
-    struct part_list list;
-    struct frame_reader reader = { 0 };
-    struct part_index x = { 0 };
-    static struct index_cursor c;
-    const struct index_event *event;
-
-    write_busy(r, true, false);
-    assert_int_equal(read_busy(r, true), 0);
-    assert_int_equal(read_busy(r, false), 0);
-    /* The symbols are not even read from the log. */
-    assert_int_equal(parts_get(r->parts, UINT64_MAX, &list), 0);
-    reader.dir = parts_dir(r->parts);
-    assert_int_equal(part_index_open(&x, &reader, list.at[0]), 0);
-    assert_int_equal(index_cursor_open(&c, x.index, 1, 0, false), 0);
-    assert_int_equal(index_cursor_next(&c, &event), 1);
-    assert_non_null(event->copy);
-    part_index_close(&x);
-    parts_put(&list);
+    write_busy(*state, true, false);
+    assert_int_equal(read_busy(*state, true), BLOCKS);
+    assert_int_equal(read_busy(*state, false), 0);
 }
 
 static void segments_that_overlap_in_time_are_not_read_for_each_event(void **state)
 {
     write_busy(*state, true, true);
-    assert_in_range(read_busy(*state, true), 1, 2 * BLOCKS * BLOCK_EVENTS / FETCH_ALONE_MAX);
+    assert_int_equal(read_busy(*state, true), BLOCKS);
 }
 
 struct found {
@@ -452,7 +440,7 @@ int main(void)
         QUERY_TEST(what_is_rotten_in_the_log_is_never_shown),
         QUERY_TEST(limits_end_a_query_and_are_told),
         QUERY_TEST(busy_symbols_share_the_records_that_they_read),
-        QUERY_TEST(blocks_that_overlap_in_time_are_not_read_for_each_event),
+        QUERY_TEST(blocks_that_overlap_in_time_are_read_once_for_all_queries),
         QUERY_TEST(segments_that_overlap_in_time_are_not_read_for_each_event),
         QUERY_TEST(a_released_index_finds_an_event_without_its_whole_record),
     };

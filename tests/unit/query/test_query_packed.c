@@ -656,6 +656,8 @@ static void a_query_tells_of_a_download_of_what_was_indexed_in_memory(void **sta
     assert_int_equal(parts_open(&r->parts, r->h->dir, true), 0);
     assert_int_equal(query_events(r->parts, &q, false, 0, start, each_any, r, &result), 0);
     pack(r, 0, 0, SEALED_COLD);
+    unpacked_set_limit(0);
+    unpacked_set_limit(UNPACKED_BYTES_DEFAULT);
     assert_int_equal(query_events(r->parts, &q, false, 0, start, each_any, r, &result), 0);
     assert_true(archive_rig.downloads > 0 && calls >= archive_rig.downloads);
 }

@@ -44,7 +44,7 @@ static int add_frames(struct run *r, const struct aggregate *a, struct part *par
 
     if (from_ns >= to_ns || run_excludes(r, part))
         return 0;
-    e = a->add_stripes != NULL ? stripes_list(r, part, &frames) : 0;
+    e = a->add_stripes != NULL && part->form == PART_PACKED ? stripes_list(r, part, &frames) : 0;
     if (e == 0 && frames.n > 0)
         e = a->add_stripes(a->arg, &frames, from_ns, to_ns);
     else if (e == 0)

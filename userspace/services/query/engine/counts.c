@@ -1,5 +1,5 @@
 /*
- * counts.c - query_counts(): adds up the indexes' counts by minute, and looks at single events only
+ * counts.c - query_counts(): adds up the indexes' counts by minute, and scans only
  * where the range divides a minute, or where a pattern has to be asked. The counts of a part with
  * withdrawn events are cached.
  */
@@ -25,14 +25,13 @@ struct groups {
 struct counting {
     struct run run;
     struct opened *part;
-    uint64_t from_ns, to_ns; /* in that part */
+    uint64_t first_minute, end_minute; /* in that part */
     enum query_group group;
     struct groups groups; /* over all parts */
     /* Counts in the current part: by the symbol's row, or by kind. */
     uint64_t *here;
     struct index_cache cache; /* of its symbols */
-    struct selection selection;
-    struct event_view view; /* for GROUP_FIELD */
+    struct event_view view;   /* for GROUP_FIELD */
 };
 
 static void groups_fini(struct groups *g)
@@ -247,24 +246,16 @@ static int count_stripes(void *arg, const struct part_list *stripes, uint64_t fr
 
 /* --- a part ----------------------------------------------------------------------------------- */
 
-static int count_single(struct counting *c, struct opened *o, uint32_t row, uint64_t from_ns,
-                        uint64_t to_ns)
+static int scan_part(struct counting *c, struct part *part, uint64_t from_ns, uint64_t to_ns)
 {
-    struct selection *s = &c->selection;
-    struct event_out event;
-    int e;
+    struct part_list stripes;
 
-    if (!part_overlaps(o->part, from_ns, to_ns))
+    if (!part_overlaps(part, from_ns, to_ns))
         return 0;
-    e = selection_open(s, &c->run, o->part, o, row, from_ns, to_ns, false);
-    while (e == 0 && (e = selection_next(s, &c->run)) == 1) {
-        e = query_reads_events(c->run.query) ? selection_read(s, &c->run, &event) : 1;
-        if (e == 1 && c->group == GROUP_FIELD)
-            e = count_by_field(c, &event);
-        else if (e == 1)
-            e = take(c, s->at.time_ns / INDEX_MINUTE_NS, s->at.kind, s->at.symbol, 1);
-    }
-    selection_close(s);
+    const int e =
+        stripes_list(&c->run, part, &stripes) ?: count_stripes(c, &stripes, from_ns, to_ns);
+
+    parts_put(&stripes);
     return e;
 }
 
@@ -296,27 +287,13 @@ static int count_minutes(struct counting *c, struct opened *o, uint32_t row, uin
 static int count_row(void *counting, uint32_t row)
 {
     struct counting *c = counting;
-    struct opened *o = c->part;
-    const struct query *q = c->run.query;
-    uint64_t first =
-        o->part->time_min >= c->from_ns ? 0 : (c->from_ns + INDEX_MINUTE_NS - 1) / INDEX_MINUTE_NS;
-    uint64_t end = o->part->time_max < c->to_ns ? UINT64_MAX : c->to_ns / INDEX_MINUTE_NS;
-    int e;
+    int e = 0;
 
-    if (!opened_is_whole(o, q) || o->divided != NULL || first >= end)
-        return count_single(c, o, row, c->from_ns, c->to_ns);
+    if (c->group != GROUP_SYMBOL || row != INDEX_ALL)
+        return count_minutes(c, c->part, row, c->first_minute, c->end_minute);
     /* The list of all symbols does not say how many events of a minute each symbol has. */
-    if (c->group == GROUP_SYMBOL && row == INDEX_ALL) {
-        e = 0;
-        for (uint32_t i = 1; e == 0 && i <= o->index->header.symbols; i++)
-            e = count_minutes(c, o, i, first, end);
-    } else {
-        e = count_minutes(c, o, row, first, end);
-    }
-    if (e == 0 && first > 0)
-        e = count_single(c, o, row, c->from_ns, first * INDEX_MINUTE_NS);
-    if (e == 0 && end != UINT64_MAX)
-        e = count_single(c, o, row, end * INDEX_MINUTE_NS, c->to_ns);
+    for (uint32_t i = 1; e == 0 && i <= c->part->index->header.symbols; i++)
+        e = count_minutes(c, c->part, i, c->first_minute, c->end_minute);
     return e;
 }
 
@@ -346,25 +323,15 @@ static int take_part(struct counting *c, struct opened *o)
     return e;
 }
 
-static int count_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
+static int count_totals(struct counting *c, struct opened *o, struct whole_minutes minutes)
 {
-    struct counting *c = arg;
     const struct index_header *h = &o->index->header;
-    bool local = c->group != GROUP_NONE && c->group != GROUP_MINUTE && c->group != GROUP_FIELD;
-    struct part_list stripes = { 0 };
+    const bool local = c->group != GROUP_NONE && c->group != GROUP_MINUTE;
     int e;
 
-    if (!opened_wants_any(o))
-        return 0;
-    e = query_reads_events(c->run.query) ? stripes_list(&c->run, o->part, &stripes) : 0;
-    if (e < 0 || stripes.n > 0) {
-        e = e ?: count_stripes(c, &stripes, from_ns, to_ns);
-        parts_put(&stripes);
-        return e;
-    }
     c->part = o;
-    c->from_ns = from_ns;
-    c->to_ns = to_ns;
+    c->first_minute = minutes.from_ns / INDEX_MINUTE_NS;
+    c->end_minute = minutes.to_ns == UINT64_MAX ? UINT64_MAX : minutes.to_ns / INDEX_MINUTE_NS;
     c->cache.number = 0;
     if (local && (c->here = calloc((size_t)h->symbols + h->kinds + 2, sizeof *c->here)) == NULL)
         return -ENOMEM;
@@ -396,8 +363,8 @@ static int cache_counts(struct counting *c, struct opened *o, struct whole_minut
     if (own == NULL)
         return -ENOMEM;
     c->groups = (struct groups){ 0 };
-    e = o->divided != NULL ? visible_walk(&c->run, o->part, minutes, count_part, c)
-                           : count_part(c, o, minutes.from_ns, minutes.to_ns);
+    e = o->divided != NULL ? scan_part(c, o->part, minutes.from_ns, minutes.to_ns)
+                           : count_totals(c, o, minutes);
     *own = c->groups;
     c->groups = all;
     c->run.result->events = events;
@@ -430,23 +397,20 @@ static int count_cached(struct counting *c, struct opened *o, struct whole_minut
     return e;
 }
 
-static int count_visible(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
+static int count_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
 {
     const struct whole_minutes minutes = visible_minutes(o->part, from_ns, to_ns);
     struct counting *c = arg;
     const bool is_masked = o->kinds != NULL && withdrawn_meets(query_withdrawn(c->run.query),
                                                                o->part->first, o->part->next - 1);
-    int e;
+    int e = opened_wants_any(o) ? query_has_row(c->run.query, o->index) : 0;
 
-    if ((o->divided == NULL && !is_masked) || !opened_is_whole(o, c->run.query) ||
-        minutes.from_ns >= minutes.to_ns)
-        return count_part(c, o, from_ns, to_ns);
-    e = count_cached(c, o, minutes);
-    if (e == 0 && from_ns < minutes.from_ns)
-        e = count_part(c, o, from_ns, minutes.from_ns);
-    if (e == 0 && minutes.to_ns < to_ns)
-        e = count_part(c, o, minutes.to_ns, to_ns);
-    return e;
+    if (e <= 0)
+        return e;
+    if (!opened_is_whole(o, c->run.query) || minutes.from_ns >= minutes.to_ns)
+        return scan_part(c, o->part, from_ns, to_ns);
+    e = (o->divided != NULL || is_masked ? count_cached : count_totals)(c, o, minutes);
+    return e ?: scan_part(c, o->part, from_ns, minutes.from_ns) ?: scan_part(c, o->part, minutes.to_ns, to_ns);
 }
 
 /* --- the whole -------------------------------------------------------------------------------- */
@@ -515,9 +479,9 @@ int query_counts_together(struct parts *p, const struct query *q, size_t queries
         e = run_begin(&c->run, p, q, ret);
         for (size_t i = 0; e == 0 && i < queries; i++) {
             c->run.query = &q[i];
-            e = run_aggregate(&c->run, &(struct aggregate){ .add = count_visible,
-                                                            .arg = c,
-                                                            .add_stripes = count_stripes });
+            e = run_aggregate(
+                &c->run,
+                &(struct aggregate){ .add = count_part, .arg = c, .add_stripes = count_stripes });
         }
         *ret_groups = NULL;
         *ret_n = 0;

@@ -2,13 +2,9 @@
  * events.c - query_events(): merges the events of all parts by time.
  *
  * A part is opened only when the merge comes to its first event, so that a query with a limit reads
- * no more than it gives. A pack then gives way to its segments, and a segment to its frames. If too
- * many frames are open because their times overlap, the one whose next event is furthest away is
- * closed until then.
- *
- * A packed segment with stripes gives way to those. So does an indexed one, once the query has
- * looked at so many events that scans pay. If too many stripes are open, each further one keeps
- * only its next events, and is scanned again when those are given.
+ * little more than it gives. A pack then gives way to its segments, and a segment to its stripes.
+ * If too many stripes are open because their times overlap, each further one keeps only its next
+ * events, and is scanned again when those are given.
  */
 #include <assert.h>
 #include <errno.h>
@@ -21,27 +17,17 @@
 #include "proto/event.pb.h"
 #include "query/engine/scans.h"
 
-#define ROW_NONE   UINT32_MAX
-#define ROW_LISTED (UINT32_MAX - 1) /* the symbol of a frame that has a list and no index */
+#define OPEN_SCANS_MAX    6u
+#define SHORT_SCANS_BYTES (32u << 20) /* of all of them */
+#define SCAN_MAX_EXACT    1000000u    /* up to this limit, unmatched rows count one by one */
+#define NEAR_STREAMS      15u         /* of the heap; they include the first four */
 
-/* A query takes its first events from indexes: more if it has a low limit, and fewer if it names a
- * few symbols. An index also keeps the symbols that have at most one of so many events. */
-#define INDEXED_EVENTS       1000u
-#define INDEXED_EVENTS_SHORT 20000u
-#define INDEXED_EVENTS_NAMED 40u
-#define RARE_ONE_IN          4000u
-#define OPEN_SCANS_MAX       6u
-#define SHORT_SCANS_BYTES    (32u << 20) /* of all of them */
-#define SCAN_MAX_EXACT       1000000u    /* up to this limit, unmatched rows count one by one */
-#define NEAR_STREAMS         15u         /* of the heap; they include the first four */
-
-/* The events of a row of an index or of a stripe, or a whole part that is not opened yet. */
+/* The rows of a scan, or a part that is not opened yet. */
 struct stream {
-    uint64_t time_ns, index; /* of its next event; for a whole part, no event comes before this */
-    uint32_t slot, row;
-    struct part *part;           /* it is one of its users */
-    struct selection *selection; /* without this and a scan, it is closed */
-    struct scan *scan;           /* then `row` is its next one, and `index` its first record */
+    uint64_t time_ns;  /* of its next row; in a closed part, no event comes before this */
+    struct part *part; /* it is one of its users */
+    struct scan *scan; /* NULL: it is closed */
+    uint32_t row;      /* the next one */
 };
 
 struct merge {
@@ -53,25 +39,25 @@ struct merge {
     struct query_result *result;
     struct scans *scans, own_scans;
     bool newest_first;
-    bool is_long; /* it prefers stripes to indexes */
+    bool has_used_up_a_scan;
     uint64_t from_ns, to_ns, until_ns;
     struct query_place after; /* the last event that it has dealt with */
     uint64_t after_ns;
     struct stream *heap;
     size_t n, room;
-    unsigned frames;     /* streams that have one open */
     unsigned open_scans; /* that are not short */
 };
 
 /* --- order ------------------------------------------------------------------------------------ */
 
+/* Parts have no record in common, so at equal times their order is that of their events. */
 static bool is_before(const struct merge *m, const struct stream *a, const struct stream *b)
 {
     const struct stream *x = m->newest_first ? b : a, *y = m->newest_first ? a : b;
 
     if (x->time_ns != y->time_ns)
         return x->time_ns < y->time_ns;
-    return x->index != y->index ? x->index < y->index : x->slot < y->slot;
+    return x->part->first < y->part->first;
 }
 
 static void sift_down(struct merge *m)
@@ -125,17 +111,11 @@ static void narrow_to_after(struct merge *m)
 
 static void close_stream(struct merge *m, struct stream *s)
 {
-    if (s->scan != NULL) {
-        m->open_scans -= !s->scan->is_short;
-        (s->row < s->scan->rows ? scans_keep : scans_put)(m->scans, s->scan);
-        s->scan = NULL;
-    }
-    if (s->selection == NULL)
+    if (s->scan == NULL)
         return;
-    m->frames -= s->part->form == PART_FRAME;
-    selection_close(s->selection);
-    free(s->selection);
-    s->selection = NULL;
+    m->open_scans -= !s->scan->is_short;
+    (s->row < s->scan->rows ? scans_keep : scans_put)(m->scans, s->scan);
+    s->scan = NULL;
 }
 
 static void end_stream(struct merge *m, struct stream s)
@@ -144,165 +124,33 @@ static void end_stream(struct merge *m, struct stream s)
     parts_put_one(s.part);
 }
 
-/* Returns as selection_next(). */
-static int next_event(struct merge *m, struct stream *s)
-{
-    int e = selection_next(s->selection, &m->run);
-
-    if (e == 1) {
-        s->time_ns = s->selection->at.time_ns;
-        s->index = s->part->first + s->selection->at.record;
-        s->slot = s->selection->at.slot;
-    }
-    return e;
-}
-
-static void limit_frames(struct merge *m)
-{
-    struct stream *furthest = NULL;
-
-    if (m->frames <= QUERY_FRAMES_MAX)
-        return;
-    for (struct stream *s = m->heap; s < m->heap + m->n; s++)
-        if (s->selection != NULL && s->part->form == PART_FRAME &&
-            (furthest == NULL || is_before(m, furthest, s)))
-            furthest = s;
-    assert(furthest != NULL);
-    close_stream(m, furthest);
-}
-
-/* Opens the row at its first event that is after `after`, and not before `from`. in: the part's
- * index if it is open already, else NULL; this function owns it from then on. */
-static int open_row(struct merge *m, const struct stream *from, struct opened *in, uint32_t row)
-{
-    const struct stream after = { .time_ns = m->after_ns,
-                                  .index = m->after.index,
-                                  .slot = m->after.slot };
-    struct stream s = { .row = row, .part = from->part, .selection = malloc(sizeof *s.selection) };
-    uint64_t from_ns = m->from_ns, to_ns = m->to_ns;
-    int e;
-
-    if (s.selection == NULL)
-        return -ENOMEM;
-    m->frames += s.part->form == PART_FRAME;
-    if (in != NULL) {
-        s.selection->own = *in;
-        *in = (struct opened){ 0 };
-        in = &s.selection->own;
-    }
-    if (m->newest_first && from->time_ns < to_ns)
-        to_ns = from->time_ns + 1;
-    if (!m->newest_first && from->time_ns > from_ns)
-        from_ns = from->time_ns;
-    e = selection_open(s.selection, &m->run, s.part, in, row, from_ns, to_ns, m->newest_first);
-    while (e == 0 && (e = next_event(m, &s)) == 1 &&
-           (is_before(m, &s, from) || (after.index != 0 && !is_before(m, &after, &s))))
-        e = 0;
-    if (e == 1 && (e = push(m, &s)) == 0)
-        limit_frames(m);
-    else
-        close_stream(m, &s);
-    return e;
-}
-
-static int open_part(struct merge *m, const struct stream *whole)
-{
-    const struct query *q = m->run.query;
-    struct opened o;
-    int e = 0;
-
-    if (q->symbols == 0 || query_has_watch_list(q)) /* each row would take a cursor */
-        return open_row(m, whole, NULL, INDEX_ALL);
-    e = opened_init(&o, &m->run, whole->part);
-    for (unsigned i = 0; e == 0 && i < q->symbols; i++) {
-        const char *symbol = q->symbol[i].text;
-        uint32_t row = ROW_LISTED;
-
-        e = o.index == NULL ? 1 : index_find_symbol(o.index, symbol, strlen(symbol), &row);
-        if (e == 1)
-            e = open_row(m, whole, i + 1 == q->symbols ? &o : NULL, row);
-        else if (e < 0)
-            e = opened_error(&o, &m->run, e);
-    }
-    opened_fini(&o);
-    return e;
-}
-
 static int push_parts(struct merge *m, const struct part_list *list)
 {
     int e = 0;
 
     for (size_t i = 0; e == 0 && i < list->n; i++) {
         struct part *part = list->at[m->newest_first ? list->n - 1 - i : i];
-        const struct stream oldest = { part->time_min, part->first, 0, ROW_NONE, .part = part };
-        const struct stream newest = { part->time_max, part->next, 0, ROW_NONE, .part = part };
 
         if (run_wants(&m->run, part) && part_overlaps(part, m->from_ns, m->to_ns))
-            e = push(m, m->newest_first ? &newest : &oldest);
+            e = push(m,
+                     &(struct stream){ .time_ns = m->newest_first ? part->time_max : part->time_min,
+                                       .part = part });
     }
     return e;
 }
 
-static bool names_few(const struct query *q) { return q->symbols > 0 && !query_has_watch_list(q); }
-
-struct tally {
-    const struct index *index;
-    uint64_t events;
-};
-
-static int add_up_row(void *tally, uint32_t row)
+/* Lets a part give way to its segments or to its stripes. */
+static int divide_part(struct merge *m, struct part *part)
 {
-    struct tally *t = tally;
-    struct index_symbol symbol;
-    const int e = index_get_symbol(t->index, row, &symbol);
+    struct part_list smaller;
+    int e;
 
-    t->events += e == 0 ? symbol.events : 0;
-    return e;
-}
-
-/* Has the part's index so few events of the named symbols that scans do not pay? An error is met
- * again later. */
-static bool are_rare(struct merge *m, struct part *part)
-{
-    struct opened o;
-    const int e = opened_init(&o, &m->run, part);
-    struct tally t = { o.index, 0 };
-    const bool ret = e < 0 || !opened_wants_any(&o) ||
-                     query_rows(m->query, o.index, add_up_row, &t) < 0 ||
-                     t.events <= part->events / RARE_ONE_IN;
-
-    opened_fini(&o);
-    return ret;
-}
-
-/* Will a whole answer for many symbols look at many of this part's events, if they are even? */
-static bool is_surely_long(const struct merge *m, const struct part *part)
-{
-    const uint64_t wanted_ns = MIN(m->to_ns - 1, part->time_max) - MAX(m->from_ns, part->time_min);
-
-    return m->to->scans != NULL && m->to->limit == 0 && !names_few(m->query) &&
-           part->events / INDEXED_EVENTS > (part->time_max - part->time_min) / MAX(wanted_ns, 1);
-}
-
-/* Lets a part give way to its segments, stripes or frames, or else opens its index. */
-static int divide_part(struct merge *m, const struct stream *whole)
-{
-    struct part *part = whole->part;
-    const bool is_packed = part_has_frames(part);
-    struct part_list smaller = { 0 };
-    int e = 0;
-
-    m->is_long |= is_surely_long(m, part);
-    if (is_packed ||
-        (m->is_long && part_has_file(part) && !(names_few(m->query) && are_rare(m, part)))) {
-        if (run_leaves_out(&m->run, part) || run_excludes(&m->run, part))
-            return 0;
-        e = stripes_list(&m->run, part, &smaller);
-    }
-    if (e == 0 && smaller.n == 0)
-        e = is_packed
-                ? frames_list(&m->run.frames, &part->segment, part->first, part->next, &smaller)
-                : open_part(m, whole);
+    if (run_leaves_out(&m->run, part) || run_excludes(&m->run, part))
+        return 0;
+    e = part->form == PART_INDEXED || part->form == PART_PACKED
+            ? stripes_list(&m->run, part, &smaller)
+            : frames_list_segments(&m->run.frames, &part->segment, part->first, part->next,
+                                   &smaller);
     e = e ?: push_parts(m, &smaller);
     parts_put(&smaller);
     return e;
@@ -331,10 +179,13 @@ static struct scan_wish wish_of(const struct merge *m)
                                        : 0 };
 }
 
-/* Begins the scans of the stripes whose turn comes next. */
+/* Begins the scans of the stripes whose turn comes next. The first stripe may be all that a query
+ * with a limit needs. */
 static void prepare_scans(struct merge *m, const struct scan_wish *w)
 {
-    for (const struct stream *before = NULL, *next; m->is_long; before = next) {
+    if (m->to->limit > 0 && m->to->limit <= STRIPE_EVENTS_MAX && !m->has_used_up_a_scan)
+        return;
+    for (const struct stream *before = NULL, *next;; before = next) {
         next = NULL;
         for (const struct stream *s = m->heap; s < m->heap + MIN(m->n, NEAR_STREAMS); s++)
             if (s->part->form == PART_STRIPE && s->scan == NULL &&
@@ -350,11 +201,12 @@ static void prepare_scans(struct merge *m, const struct scan_wish *w)
 static bool is_passed(const struct merge *m, const struct scan *scan, const struct scan_row *row)
 {
     const struct query_place at = scan_place(scan, row);
-    const struct stream s = { row->time_ns, at.index, .slot = at.slot };
-    const struct stream after = { m->after_ns, m->after.index, .slot = m->after.slot };
+    const int order = row->time_ns != m->after_ns  ? (row->time_ns < m->after_ns ? -1 : 1)
+                      : at.index != m->after.index ? (at.index < m->after.index ? -1 : 1)
+                                                   : (int)at.slot - (int)m->after.slot;
 
     return (!m->newest_first && row->time_ns < m->from_ns) ||
-           (after.index != 0 && !is_before(m, &after, &s));
+           (m->after.index != 0 && (m->newest_first ? order >= 0 : order <= 0));
 }
 
 static uint32_t first_row(const struct merge *m, const struct scan *scan)
@@ -386,7 +238,7 @@ static size_t short_scan_bytes(const struct merge *m, const struct part *stripe)
 
 static int open_stripe(struct merge *m, struct part *stripe)
 {
-    struct stream s = { .index = stripe->first, .part = stripe };
+    struct stream s = { .part = stripe };
     struct scan_wish w;
     int e;
 
@@ -416,6 +268,7 @@ static int open_stripe(struct merge *m, struct part *stripe)
             return 0;
         }
     }
+    m->has_used_up_a_scan = true;
     scans_put(m->scans, s.scan);
     return e;
 }
@@ -489,6 +342,7 @@ static int give_rows(struct merge *m)
         close_stream(m, s);
         sift_down(m);
     } else {
+        m->has_used_up_a_scan = true;
         end_stream(m, pop(m));
     }
     return 0;
@@ -526,15 +380,10 @@ static int open_parts(struct merge *m)
 {
     int e = 0;
 
-    while (e == 0 && is_due(m) && m->heap[0].selection == NULL && m->heap[0].scan == NULL) {
+    while (e == 0 && is_due(m) && m->heap[0].scan == NULL) {
         const struct stream s = pop(m);
 
-        if (s.part->form == PART_STRIPE)
-            e = open_stripe(m, s.part);
-        else if (s.row != ROW_NONE && m->run.query->symbols != 1)
-            e = open_row(m, &s, NULL, s.row); /* one symbol's frame may have got or lost a list */
-        else
-            e = divide_part(m, &s);
+        e = (s.part->form == PART_STRIPE ? open_stripe : divide_part)(m, s.part);
         end_stream(m, s);
     }
     return e;
@@ -544,69 +393,7 @@ static void end_streams(struct merge *m)
 {
     while (m->n > 0)
         end_stream(m, m->heap[--m->n]);
-    assert(m->frames == 0 && m->open_scans == 0);
-}
-
-static bool is_replaced(struct merge *m, const struct stream *s)
-{
-    const struct query *q = m->run.query;
-
-    return q->needed_at != NULL && s->row != INDEX_ALL &&
-           selection_skip(s->selection, &m->run, q->needed_at(q->needed_arg, s->time_ns));
-}
-
-static int give_event(struct merge *m)
-{
-    const struct query *q = m->run.query;
-    struct stream *s = m->heap;
-    struct event_out event;
-    int e;
-
-    if (!is_replaced(m, s)) {
-        if ((e = selection_fetch(s->selection, &m->run, &event)) < 0)
-            return e;
-        m->after = (struct query_place){ .index = s->index, .slot = s->slot };
-        m->after_ns = s->time_ns;
-        if (m->to->rows != NULL)
-            e = m->to->each(m->to->arg, &event);
-        else if (q->match == NULL || (e = q->match(q->match_arg, &event)) == 1)
-            e = query_give(m->to, &event);
-        if (e != 0)
-            return e;
-    }
-    e = next_event(m, s);
-    if (e == 0)
-        end_stream(m, pop(m));
-    if (e == 1)
-        sift_down(m);
-    return e == 1 ? 0 : e;
-}
-
-static bool becomes_long(const struct merge *m)
-{
-    const bool is_short = m->to->limit > 0 && m->to->limit < INDEXED_EVENTS_SHORT;
-    const uint64_t indexed = names_few(m->query) ? INDEXED_EVENTS_NAMED
-                             : is_short          ? INDEXED_EVENTS_SHORT
-                                                 : INDEXED_EVENTS;
-
-    return !m->is_long && m->scans->looked + m->result->events_read > indexed;
-}
-
-/* Fills the heap anew with whole parts. */
-static int begin_streams(struct merge *m)
-{
-    m->is_long |= becomes_long(m);
-    end_streams(m);
-    narrow_to_after(m);
-    return push_parts(m, &m->run.list);
-}
-
-static bool has_open_index_file(const struct merge *m)
-{
-    for (const struct stream *s = m->heap; s < m->heap + m->n; s++)
-        if (s->selection != NULL && part_has_file(s->part))
-            return true;
-    return false;
+    assert(m->open_scans == 0);
 }
 
 static int begin_run(struct merge *m)
@@ -614,8 +401,10 @@ static int begin_run(struct merge *m)
     int e = run_begin(&m->run, m->parts, m->query, m->result);
 
     m->is_running = true;
-    run_take_lists(&m->run);
-    e = e ?: find_after(m) ?: begin_streams(m);
+    if ((e = e ?: find_after(m)) == 0) {
+        narrow_to_after(m);
+        e = push_parts(m, &m->run.list);
+    }
     /* A later page still tells of a hole that an earlier one has passed. */
     for (size_t i = 0; e == 0 && m->after.index != 0 && i < m->run.list.n; i++) {
         struct part *part = m->run.list.at[i];
@@ -672,13 +461,8 @@ int merge_until(struct merge *m, uint64_t until_ns)
     m->until_ns = until_ns;
     do {
         e = m->is_running ? 0 : begin_run(m);
-        while (e == 0 && (e = open_parts(m)) == 0 && is_due(m)) {
-            e = m->heap->scan != NULL ? give_rows(m) : give_event(m);
-            if (e == 0 && becomes_long(m)) {
-                m->is_long = true;
-                e = has_open_index_file(m) ? begin_streams(m) : 0;
-            }
-        }
+        while (e == 0 && (e = open_parts(m)) == 0 && is_due(m))
+            e = give_rows(m);
         e = run_result(&m->run, e);
     } while (e < 0 && end_run(m, &e));
     m->result->events = m->to->given;
@@ -691,7 +475,6 @@ void merge_close(struct merge *m)
         return;
     if (m->is_running)
         (void)end_run(m, &(int){ 0 });
-    m->scans->looked += m->result->events_read;
     scans_fini(&m->own_scans);
     free(m->heap);
     free(m);

@@ -159,8 +159,8 @@ static int list_segments(struct part_list *list, const struct sealed_pack *p,
     return e;
 }
 
-int frames_list(struct frame_reader *r, const struct sealed_segment *s, uint64_t first,
-                uint64_t last, struct part_list *ret)
+static int list_parts(struct frame_reader *r, const struct sealed_segment *s, uint64_t first,
+                      uint64_t last, bool as_segments, struct part_list *ret)
 {
     struct sealed_segment now = *s;
     struct sealed_pack p;
@@ -174,7 +174,7 @@ int frames_list(struct frame_reader *r, const struct sealed_segment *s, uint64_t
     last = MIN(last, s->next - 1);
     if (!reaches(&p, s))
         e = -ENOENT;
-    else if (p.segment->range.last + 1 < s->next)
+    else if (as_segments || p.segment->range.last + 1 < s->next)
         e = list_segments(ret, &p, &now, first, last);
     else
         e = list_frames(ret, &p, &now, first, last);
@@ -182,6 +182,18 @@ int frames_list(struct frame_reader *r, const struct sealed_segment *s, uint64_t
     if (e < 0)
         parts_put(ret);
     return e;
+}
+
+int frames_list(struct frame_reader *r, const struct sealed_segment *s, uint64_t first,
+                uint64_t last, struct part_list *ret)
+{
+    return list_parts(r, s, first, last, false, ret);
+}
+
+int frames_list_segments(struct frame_reader *r, const struct sealed_segment *s, uint64_t first,
+                         uint64_t last, struct part_list *ret)
+{
+    return list_parts(r, s, first, last, true, ret);
 }
 
 /* In a scan, each frame pushes another one out of the cache. It takes that one's memory, which

@@ -56,6 +56,10 @@ struct part *frames_segment(int dir, const struct sealed_segment *s);
 int frames_list(struct frame_reader *r, const struct sealed_segment *s, uint64_t first,
                 uint64_t last, struct part_list *ret);
 
+/* The same, but it lists even a single segment. */
+int frames_list_segments(struct frame_reader *r, const struct sealed_segment *s, uint64_t first,
+                         uint64_t last, struct part_list *ret);
+
 /* Is this frame cached for r's symbols, with all its records? *ret keeps it there, and needs an
  * unpacked_put() in any case. */
 bool frames_has_records(const struct frame_reader *r, const struct part *part,

@@ -81,6 +81,8 @@ void parts_put_one(struct part *part)
         next = note->next;
         free(note);
     }
+    if (part->whole != NULL)
+        parts_put_one(part->whole);
     handover_close(part->memory);
     free(part);
 }

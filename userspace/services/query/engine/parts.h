@@ -32,7 +32,7 @@ enum part_form {
     PART_PACKED,   /* one segment */
     PART_UNKNOWN,  /* packed, but not even its times are here, so it may have any event */
     PART_FRAME,
-    PART_STRIPE, /* of a pack, or of an index file; only scan.h reads it */
+    PART_STRIPE, /* only scan.h reads it */
 };
 
 enum part_contents { PART_SURVEYED = 1, PART_HAS_AMENDMENTS = 2, PART_HAS_BARS = 4 };
@@ -58,9 +58,12 @@ struct part {
      * begun. Then the times, the events and the digest are still those of all. */
     bool is_cut;
     uint8_t digest[SHA256_BYTES];
-    struct index_stripe stripe; /* only for PART_STRIPE, which has its segment's digest */
-    struct index *memory;       /* NULL: the index is a file, or the part is not PART_INDEXED */
-    struct part_note *notes;    /* of share_lag.h, the most recently used first */
+    /* These three are for PART_STRIPE, which has the digest of `whole` and is one of its users. */
+    struct index_stripe stripe;
+    bool is_transcoded;
+    struct part *whole;
+    struct index *memory;    /* NULL: the index is a file, or the part is not PART_INDEXED */
+    struct part_note *notes; /* of share_lag.h, the most recently used first */
 };
 
 static inline bool part_has_file(const struct part *part)

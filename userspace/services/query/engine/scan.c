@@ -527,7 +527,10 @@ void scan_run(struct scan *s)
     swap_rows(s);
     if (e == 0 && s->wish.order != SCAN_BY_SYMBOL)
         e = sort_rows(s);
-    s->error = e == 0 && s->wish.vector_fields != 0 ? scan_gather(s) : e;
+    if (e == 0 && s->wish.vector_fields != 0)
+        e = scan_gather(s);
+    s->made.bytes = 0;
+    s->error = e == 0 && s->wish.then != NULL ? s->wish.then(s->wish.then_arg, s) : e;
     end(&g);
 }
 
@@ -537,6 +540,8 @@ void scan_announce(struct scan *s)
     struct scanning g;
     size_t n = 0;
 
+    if (s->part->is_transcoded)
+        return;
     if (begin(&g, s) == 0) {
         const bool wants_heavy = (s->fields & EVENT_TOP_BIT(sluice_v1_Event_id_tag)) != 0;
         const struct stripe *t = s->stripe;
@@ -566,6 +571,7 @@ void scan_clear(struct scan *s, bool all)
         scan_free_columns(s);
         free_rows(s);
         buffer_fini(&s->kept);
+        buffer_fini(&s->made);
     }
     s->is_short = s->is_cut = false;
 }

@@ -27,6 +27,8 @@ struct scan_row {
     uint8_t chunk, flags;
 };
 
+struct scan;
+
 enum scan_order { SCAN_BY_SYMBOL, SCAN_OLDEST_FIRST, SCAN_NEWEST_FIRST };
 
 struct scan_wish {
@@ -38,6 +40,10 @@ struct scan_wish {
     uint8_t keeps_unmatched;
     bool needs_places;      /* else they may be 0, and so may the places of restored events */
     uint32_t vector_fields; /* of `fields`, for scan_give(); 0: it gives only events */
+    /* Runs at the end of scan_run(), so perhaps in a task, and may leave results in s->made, which
+     * is empty then. Returns 0 or an error. It may be NULL. */
+    int (*then)(void *arg, struct scan *s);
+    void *then_arg;
 };
 
 enum scan_message { SCAN_EVENT, SCAN_TRADE, SCAN_QUOTE, SCAN_CUSTOM, SCAN_MESSAGES };
@@ -60,6 +66,7 @@ struct scan {
     const struct scan_row *given; /* the last row that its reader has dealt with */
     /* After scan_shorten(): its rows are restored, and more of them follow if it is cut. */
     bool is_short, is_cut;
+    struct buffer made; /* by wish.then() */
 
     /* Its own. */
     struct unpacked *directory;

@@ -250,3 +250,16 @@ int scans_visit(struct run *r, const struct part_list *stripes, const struct sca
         scans_rest(c, r, false);
     return e;
 }
+
+int scans_visit_part(struct run *r, struct part *part, const struct scan_wish *w,
+                     int (*each)(void *arg, struct scan *s), void *arg)
+{
+    struct part_list stripes;
+
+    if (!part_overlaps(part, w->from_ns, w->to_ns) || run_excludes(r, part))
+        return 0;
+    const int e = stripes_list(r, part, &stripes) ?: scans_visit(r, &stripes, w, each, arg);
+
+    parts_put(&stripes);
+    return e;
+}

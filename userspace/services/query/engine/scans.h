@@ -19,7 +19,6 @@
 struct scans {
     struct query_place last; /* the event that the slice before gave last, and its time */
     uint64_t last_ns;
-    uint64_t looked; /* at so many events in earlier slices */
 
     struct pool_queue queue;
     struct scan *running[SCANS_AHEAD_MAX];
@@ -46,5 +45,8 @@ void scans_rest(struct scans *c, struct run *r, bool keeps);
  * Returns as run_count(), or the first result of each() that is not 0. */
 int scans_visit(struct run *r, const struct part_list *stripes, const struct scan_wish *w,
                 int (*each)(void *arg, struct scan *s), void *arg);
+/* The same for the stripes of a part, unless its totals show that it has no wanted events. */
+int scans_visit_part(struct run *r, struct part *part, const struct scan_wish *w,
+                     int (*each)(void *arg, struct scan *s), void *arg);
 
 #endif

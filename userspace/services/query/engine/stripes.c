@@ -7,7 +7,9 @@
 #include <sys/param.h>
 
 #include "base/alloc.h"
+#include "cluster/columns/stripe_writer.h"
 #include "cluster/disk/packed.h"
+#include "query/engine/transcode.h"
 #include "query/index/risk/risk.h"
 #include "query/index/summary.h"
 
@@ -15,32 +17,31 @@
 
 struct stripe_file {
     unsigned users;
-    struct sealed_segment segment;
+    struct part *part;   /* of the segment; it is one of its users */
     struct index *index; /* NULL: it is a pack */
     struct sealed_pack pack;
+    struct sealed_file log; /* open once a stripe has to be transcoded from it */
 };
 
-static bool is_in_index(const struct part *part) { return part->segment.tier == SEALED_PLAIN; }
-
 /* A damaged index is built again, and the query goes on (run_again()). */
-static int index_failed(struct run *r, const struct part *part, int e)
+static int index_failed(struct run *r, struct part *segment, int e)
 {
-    const size_t i = parts_search(&r->list, part->first);
-
-    assert(i < r->list.n);
-    return opened_error(&(struct opened){ .part = r->list.at[i] }, r, e);
+    return opened_error(&(struct opened){ .part = segment }, r, e);
 }
 
 void stripe_file_put(struct stripe_file *f)
 {
     if (f == NULL || --f->users > 0)
         return;
-    index_close(f->index);
+    if (f->part->memory == NULL)
+        index_close(f->index);
     sealed_pack_close(&f->pack);
+    sealed_close(&f->log);
+    parts_put_one(f->part);
     free(f);
 }
 
-static int file_open(struct stripe_file **ret, struct run *r, const struct part *part)
+static int file_open(struct stripe_file **ret, struct run *r, struct part *part)
 {
     const struct sealed_segment *s = &part->segment;
     struct stripe_file *f = *ret = calloc(1, sizeof *f);
@@ -48,10 +49,13 @@ static int file_open(struct stripe_file **ret, struct run *r, const struct part 
 
     if (f == NULL)
         return -ENOMEM;
+    atomic_fetch_add(&part->users, 1);
     f->users = 1;
-    f->segment = *s;
-    if (!is_in_index(part))
-        return frames_open_pack(&f->pack, &r->frames, s);
+    f->part = part;
+    f->index = part->memory;
+    f->log.fd = -1;
+    if (!part_has_file(part))
+        return f->index != NULL ? 0 : frames_open_pack(&f->pack, &r->frames, s);
     e = index_open(&f->index, parts_dir(r->parts), s->epoch, s->first);
     if (e == 0 && memcmp(f->index->header.digest, part->digest, sizeof part->digest) != 0)
         e = -EILSEQ;
@@ -60,10 +64,17 @@ static int file_open(struct stripe_file **ret, struct run *r, const struct part 
 
 /* --- listing ---------------------------------------------------------------------------------- */
 
-static int list_add(struct part_list *list, size_t *room, const struct part *segment,
-                    const struct index_stripe *row)
+struct listing {
+    struct run *run;
+    struct part_list list;
+    size_t room;
+};
+
+static int list_add(struct listing *l, struct part *segment, const struct index_stripe *row,
+                    bool is_transcoded)
 {
-    struct part *part = ALLOC_GROW(list->at, *room, list->n + 1) ? malloc(sizeof *part) : NULL;
+    struct part_list *list = &l->list;
+    struct part *part = ALLOC_GROW(list->at, l->room, list->n + 1) ? malloc(sizeof *part) : NULL;
 
     if (part == NULL)
         return -ENOMEM;
@@ -75,40 +86,83 @@ static int list_add(struct part_list *list, size_t *room, const struct part *seg
                            .time_min = row->time_min,
                            .time_max = row->time_max,
                            .events = row->events,
-                           .stripe = *row };
+                           .stripe = *row,
+                           .is_transcoded = is_transcoded,
+                           .whole = segment };
+    atomic_fetch_add(&segment->users, 1);
     memcpy(part->digest, segment->digest, sizeof part->digest);
     list->at[list->n++] = part;
     return 0;
 }
 
-static int list_of_index(struct part_list *list, const struct index *x, const struct part *part)
+static int list_of_index(struct listing *l, const struct index *x, struct part *part)
 {
     struct index_cache cache;
-    size_t room = 0;
+    uint32_t number = 0;
     int e = 0;
 
     cache.number = 0;
-    for (uint64_t next = part->first; e == 0 && next < part->next;) {
+    for (uint64_t next = part->first; e == 0 && next < part->next; number++) {
         struct index_stripe row;
 
-        if ((e = index_get_stripe(x, &cache, (uint32_t)list->n, &row)) < 0)
+        if ((e = index_get_stripe(x, &cache, number, &row)) < 0)
             break;
-        e = row.first == next ? list_add(list, &room, part, &row) : -EILSEQ;
+        e = row.first == next ? list_add(l, part, &row, false) : -EILSEQ;
         next = row.next;
     }
     return e;
 }
 
+/* Divides the records as the writer of an index file would. */
+static int list_of_records(struct listing *l, const struct index *x, struct part *part)
+{
+    struct index_stripe row = { .first = part->first, .time_min = UINT64_MAX };
+    struct index_cache cache;
+    uint64_t payload_bytes = 0;
+    int e = 0;
+
+    cache.number = 0;
+    for (row.next = row.first + 1; e == 0 && row.next <= part->next; row.next++) {
+        struct index_record record;
+
+        if ((e = index_get_record_next(x, &cache, (uint32_t)(row.next - 1 - part->first),
+                                       &record)) < 0)
+            break;
+        if (record.events > BLOCK_EVENTS_MAX || record.payload_bytes > LOG_RECORD_BYTES_MAX)
+            return -EILSEQ;
+        if (record.events > 0) {
+            row.time_min = MIN(row.time_min, record.time_min);
+            row.time_max = MAX(row.time_max, record.time_max);
+        }
+        row.events += record.events;
+        payload_bytes += record.payload_bytes;
+        if (row.next < part->next &&
+            !stripe_is_full(row.next - row.first, row.events, payload_bytes))
+            continue;
+        e = list_add(l, part, &row, true);
+        row = (struct index_stripe){ .first = row.next, .next = row.next, .time_min = UINT64_MAX };
+        payload_bytes = 0;
+    }
+    return e;
+}
+
+static struct index_stripe row_of_range(const struct pack_range *range)
+{
+    return (struct index_stripe){ .first = range->first,
+                                  .next = range->last + 1,
+                                  .time_min = range->event_ns_min,
+                                  .time_max = range->event_ns_max,
+                                  .events = (uint32_t)range->events };
+}
+
 static struct index_stripe row_of(const struct pack_stripe *g)
 {
-    return (struct index_stripe){ .first = g->range.first,
-                                  .next = g->range.last + 1,
-                                  .time_min = g->range.event_ns_min,
-                                  .time_max = g->range.event_ns_max,
-                                  .events = (uint32_t)g->range.events,
-                                  .bytes = g->extent.bytes,
-                                  .directory_bytes = g->extent.directory_bytes,
-                                  .crc = g->stored.crc };
+    struct index_stripe row = row_of_range(&g->range);
+
+    row.bytes = g->extent.bytes;
+    row.directory_bytes = g->extent.directory_bytes;
+    row.crc = g->stored.crc;
+    return row;
 }
 
 static struct unpacked_key directory_key(const struct part *part, const struct index_stripe *row)
@@ -117,16 +171,16 @@ static struct unpacked_key directory_key(const struct part *part, const struct i
 }
 
 /* Begins the downloads of the directories that the query will need. */
-static void announce_directories(struct run *r, const struct sealed_pack *p,
-                                 const struct part_list *list)
+static void announce_directories(const struct listing *l, size_t first, const struct sealed_pack *p)
 {
-    for (size_t i = 0, bytes = 0; i < list->n && bytes < ANNOUNCED_BYTES_MAX; i++) {
-        const struct index_stripe *row = &list->at[i]->stripe;
+    for (size_t i = first, bytes = 0; i < l->list.n && bytes < ANNOUNCED_BYTES_MAX; i++) {
+        const struct part *stripe = l->list.at[i];
+        const struct index_stripe *row = &stripe->stripe;
         struct pack_span span = { row->bytes - row->directory_bytes, row->directory_bytes };
-        struct unpacked *known = unpacked_get(directory_key(list->at[i], row));
+        struct unpacked *known = unpacked_get(directory_key(stripe, row));
         struct sealed_stripe s;
 
-        if (known == NULL && run_wants(r, list->at[i]) &&
+        if (known == NULL && !stripe->is_transcoded && run_wants(l->run, stripe) &&
             sealed_stripe_init(&s, p, pack_stripe_of(p->pack, row->first)) == 0) {
             sealed_stripe_announce(&s, &span, 1);
             bytes += span.bytes;
@@ -135,47 +189,70 @@ static void announce_directories(struct run *r, const struct sealed_pack *p,
     }
 }
 
-static int list_of_pack(struct part_list *list, struct run *r, const struct sealed_pack *p,
-                        const struct part *part)
+/* In a pack without stripes, each frame becomes one. */
+static int list_of_pack(struct listing *l, const struct sealed_pack *p, struct part *part)
 {
-    size_t room = 0;
+    const size_t first = l->list.n;
     int e = 0;
 
     for (uint64_t next = part->first; e == 0 && next < part->next;) {
         const struct pack_stripe *g = pack_stripe_of(p->pack, next);
+        const struct pack_frame *f = pack_frame_of(p->pack, next);
 
-        if (g == NULL || g->range.first != next) {
-            parts_put(list);
-            return 0;
+        if (f == NULL || (g != NULL ? g->range.first : f->range.first) != next) {
+            l->run->frames.moved = true;
+            return -ENOENT;
         }
-        const struct index_stripe row = row_of(g);
+        const struct index_stripe row = g != NULL ? row_of(g) : row_of_range(&f->range);
 
-        e = list_add(list, &room, part, &row);
+        e = list_add(l, part, &row, g == NULL);
         next = row.next;
     }
-    for (size_t i = 0; i < list->n; i++) /* under an old name, each would read the directory */
-        list->at[i]->segment.pack = p->packed->file.name;
     if (e == 0 && sealed_pack_is_cold(p))
-        announce_directories(r, p, list);
+        announce_directories(l, first, p);
+    return e;
+}
+
+static int list_part(struct listing *l, struct part *part);
+
+static int list_of_segments(struct listing *l, const struct part *part)
+{
+    struct part_list segments;
+    int e =
+        frames_list_segments(&l->run->frames, &part->segment, part->first, part->next, &segments);
+
+    for (size_t i = 0; e == 0 && i < segments.n; i++)
+        e = run_wants(l->run, segments.at[i]) ? list_part(l, segments.at[i]) : 0;
+    parts_put(&segments);
+    return e;
+}
+
+static int list_part(struct listing *l, struct part *part)
+{
+    struct stripe_file *f = NULL;
+
+    if (part->form != PART_INDEXED && part->form != PART_PACKED)
+        return list_of_segments(l, part);
+    int e = file_open(&f, l->run, part);
+
+    if (e == 0 && f->index == NULL)
+        e = list_of_pack(l, &f->pack, part);
+    else if (e == 0 && index_has_stripes(&f->index->header))
+        e = index_failed(l->run, part, list_of_index(l, f->index, part));
+    else if (e == 0)
+        e = index_failed(l->run, part, list_of_records(l, f->index, part));
+    stripe_file_put(f);
     return e;
 }
 
 int stripes_list(struct run *r, struct part *part, struct part_list *ret)
 {
-    struct stripe_file *f = NULL;
-    int e;
+    struct listing l = { .run = r };
+    const int e = part->form != PART_FRAME ? list_part(&l, part) : 0;
 
-    *ret = (struct part_list){ 0 };
-    if (part->form != PART_PACKED && !part_has_file(part))
-        return 0;
-    e = file_open(&f, r, part);
-    if (e == 0 && f->index == NULL)
-        e = list_of_pack(ret, r, &f->pack, part);
-    else if (e == 0 && index_has_stripes(&f->index->header))
-        e = index_failed(r, part, list_of_index(ret, f->index, part));
-    stripe_file_put(f);
     if (e < 0)
-        parts_put(ret);
+        parts_put(&l.list);
+    *ret = l.list;
     return e;
 }
 
@@ -186,19 +263,35 @@ static int open_in_pack(struct stripe_input *in, struct run *r)
 {
     const struct sealed_pack *p = &in->file->pack;
     const struct pack_stripe *g = pack_stripe_of(p->pack, in->part->first);
+    const struct pack_frame *f = pack_frame_of(p->pack, in->part->first);
+    const struct pack_range *range = g != NULL ? &g->range : f != NULL ? &f->range : NULL;
 
-    if (g == NULL || g->range.first != in->part->first ||
-        g->range.last + 1 != in->part->stripe.next ||
+    if (range == NULL || (g == NULL) != in->part->is_transcoded ||
+        range->first != in->part->first || range->last + 1 != in->part->stripe.next ||
         memcmp(p->segment->range.after, in->part->digest, sizeof in->part->digest) != 0) {
         r->frames.moved = true;
         return -ENOENT;
     }
+    if (part_hole(in->part) != NULL)
+        return tiers_refuse_hole(part_hole(in->part));
+    in->is_cold = sealed_pack_is_cold(p);
+    if (in->is_cold && in->transcoded == NULL && r->query->on_cold != NULL)
+        r->query->on_cold(r->query->on_cold_arg);
+    if (g == NULL)
+        return 0;
     in->row = row_of(g);
     in->source = &in->of_pack.source;
-    in->is_cold = sealed_pack_is_cold(p);
-    if (in->is_cold && r->query->on_cold != NULL)
-        r->query->on_cold(r->query->on_cold_arg);
     return sealed_stripe_init(&in->of_pack, p, g);
+}
+
+/* A segment that has moved into a pack since its index was opened is read from there. */
+static int open_in_segment(struct stripe_input *in, struct run *r)
+{
+    struct sealed_file *log = &in->file->log;
+    const int e = log->fd < 0 ? sealed_open(log, parts_dir(r->parts), &in->part->segment) : 0;
+
+    in->is_cold = e == 0 && log->disk != NULL;
+    return e;
 }
 
 int stripe_input_open(struct stripe_input *ret, struct run *r, const struct part *part,
@@ -208,10 +301,9 @@ int stripe_input_open(struct stripe_input *ret, struct run *r, const struct part
 
     assert(part->form == PART_STRIPE);
     *ret = (struct stripe_input){ .part = part, .row = part->stripe };
-    if (*last == NULL || (*last)->segment.first != part->segment.first ||
-        (*last)->segment.tier != part->segment.tier) {
+    if (*last == NULL || (*last)->part != part->whole) {
         stripe_file_put(*last);
-        e = file_open(last, r, part);
+        e = file_open(last, r, part->whole);
     }
     if (e < 0) {
         stripe_file_put(*last);
@@ -220,8 +312,11 @@ int stripe_input_open(struct stripe_input *ret, struct run *r, const struct part
     }
     ret->file = *last;
     ret->file->users++;
+    ret->transcoded = part->is_transcoded ? transcoded_get(part) : NULL;
     if (ret->file->index == NULL)
         return open_in_pack(ret, r);
+    if (part->is_transcoded)
+        return ret->transcoded == NULL ? open_in_segment(ret, r) : 0;
     index_stripe_source_init(&ret->of_index, ret->file->index, &part->stripe);
     ret->source = &ret->of_index.source;
     return 0;
@@ -230,20 +325,43 @@ int stripe_input_open(struct stripe_input *ret, struct run *r, const struct part
 void stripe_input_close(struct stripe_input *in)
 {
     stripe_file_put(in->file);
+    unpacked_put(in->transcoded);
     in->file = NULL;
+    in->transcoded = NULL;
+}
+
+static int transcode(struct stripe_input *in)
+{
+    const struct stripe_file *f = in->file;
+    const int e = in->transcoded != NULL ? 0
+                  : f->index != NULL
+                      ? transcode_segment(&in->transcoded, in->part, f->index, &f->log)
+                      : transcode_frame(&in->transcoded, in->part, &f->pack);
+
+    if (e < 0)
+        return e;
+    const struct transcoded *t = in->transcoded->data;
+
+    in->row.bytes = t->extent.bytes;
+    in->row.directory_bytes = t->extent.directory_bytes;
+    memcpy(&in->row.crc, t->bytes.data + t->extent.bytes - t->extent.directory_bytes,
+           sizeof in->row.crc);
+    in->of_memory = byte_source_memory(t->bytes.data, t->bytes.bytes, "a transcoded stripe");
+    in->source = &in->of_memory;
+    return 0;
 }
 
 static void free_stripe(void *stripe) { stripe_close(stripe); }
 
-int stripe_input_directory(const struct stripe_input *in, struct unpacked **ret)
+int stripe_input_directory(struct stripe_input *in, struct unpacked **ret)
 {
     const struct index_stripe *row = &in->row;
-    const struct unpacked_key key = directory_key(in->part, row);
     struct stripe *s;
-    int e;
+    int e = in->part->is_transcoded ? transcode(in) : 0;
+    const struct unpacked_key key = directory_key(in->part, row);
 
-    if ((*ret = unpacked_get(key)) != NULL)
-        return 0;
+    if (e < 0 || (*ret = unpacked_get(key)) != NULL)
+        return e;
     e = stripe_open(&s, in->source, (struct stripe_extent){ row->bytes, row->directory_bytes });
     if (e < 0)
         return e;
@@ -274,7 +392,7 @@ int stripe_input_scores(const struct stripe_input *in, struct run *r, uint8_t *r
     int e;
 
     if (in->file->index != NULL)
-        return index_failed(r, in->part, scores_of_index(in, ret));
+        return index_failed(r, in->part->whole, scores_of_index(in, ret));
     memset(ret, RISK_UNKNOWN, in->row.events);
     e = summary_open_scores(&cached, parts_dir(r->parts), s, in->part->digest);
     if (e == 0) {
@@ -293,6 +411,8 @@ int stripe_input_scores(const struct stripe_input *in, struct run *r, uint8_t *r
 int stripe_input_failed(struct stripe_input *in, struct run *r, int e)
 {
     assert(e < 0);
-    return in->file->index != NULL ? index_failed(r, in->part, e)
+    if (in->part->is_transcoded)
+        return e == -EBADMSG ? index_failed(r, in->part->whole, -EILSEQ) : e;
+    return in->file->index != NULL ? index_failed(r, in->part->whole, e)
                                    : sealed_stripe_failed(&in->of_pack, e);
 }
