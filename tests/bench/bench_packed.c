@@ -116,7 +116,7 @@ static struct query any_query(struct rig *r)
 
 static int on_event(void *arg, const struct event_out *event) { return 0; }
 
-static int on_bar(void *arg, const struct bar_out *bar) { return 0; }
+static int on_bar(void *arg, const struct bar_out *bar, uint32_t n) { return 0; }
 
 static double ask(struct rig *r, struct query *q, bool bars)
 {

@@ -71,7 +71,7 @@ static int on_event(void *arg, const struct event_out *event) { return 0; }
 
 static void expect(int e) { assert(e == 0 || e == -EILSEQ); }
 
-static int on_bar(void *arg, const struct bar_out *bar) { return 0; }
+static int on_bar(void *arg, const struct bar_out *bar, uint32_t n) { return 0; }
 
 static void ask(const struct query *q)
 {

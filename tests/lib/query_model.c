@@ -397,9 +397,8 @@ struct expecting {
     uint64_t length_ns, trades;
 };
 
-static int expect_bar(void *arg, const struct bar_out *bar)
+static void expect_bar(struct expecting *x, const struct bar_out *bar)
 {
-    struct expecting *x = arg;
     const struct rig *r = x->rig;
     const uint64_t length_ns = x->length_ns;
     __int128 open = 0, high = 0, low = 0, close = 0;
@@ -427,6 +426,12 @@ static int expect_bar(void *arg, const struct bar_out *bar)
     assert_true(bar->has_volume && volume.whole == bar->volume.whole &&
                 volume.part == bar->volume.part);
     x->trades += trades;
+}
+
+static int expect_bars(void *expecting, const struct bar_out *bar, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++)
+        expect_bar(expecting, &bar[i]);
     return 0;
 }
 
@@ -444,7 +449,7 @@ void model_expect_bars(struct rig *r, const struct query *q, uint64_t minutes)
     const sluice_v1_QueryRequest request = { .bar_minutes = (uint32_t)minutes, .bar_zone = "UTC" };
     const struct query named = naming_all_feeds(*q);
     struct expecting x = { r, minutes * MINUTE, 0 };
-    const struct bars_wanted wanted = { .request = &request, .each = expect_bar, .arg = &x };
+    const struct bars_wanted wanted = { .request = &request, .each = expect_bars, .arg = &x };
     struct query_result result;
     char error[BARS_ERROR_BYTES];
 
@@ -471,7 +476,7 @@ void model_expect_all(struct rig *r, struct sample_random *s, unsigned queries)
     }
 }
 
-static int ignore_bar(void *arg, const struct bar_out *bar) { return 0; }
+static int ignore_bar(void *arg, const struct bar_out *bar, uint32_t n) { return 0; }
 
 static void expect_no_event_is_read(struct rig *r, const struct query *q)
 {

@@ -268,9 +268,9 @@ static int on_count(void *arg, const sluice_v1_QueryCount *count)
     return export_count(((struct asking *)arg)->export, count, NULL);
 }
 
-static int on_bar(void *arg, const struct bar_out *bar)
+static int on_bar(void *arg, const struct bar_out *bar, uint32_t n)
 {
-    return export_bar(((struct asking *)arg)->export, bar);
+    return export_bars(((struct asking *)arg)->export, bar, n);
 }
 
 /* Appends the answer as CSV or Arrow, or the reason for its refusal. */

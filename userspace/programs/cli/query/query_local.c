@@ -48,9 +48,13 @@ static int on_count(void *arg, const sluice_v1_QueryCount *count)
     return query_print_count(before_row(arg), count, type_name);
 }
 
-static int on_bar(void *arg, const struct bar_out *bar)
+static int on_bar(void *arg, const struct bar_out *bar, uint32_t n)
 {
-    return query_print_bar(before_row(arg), bar);
+    int e = 0;
+
+    for (uint32_t i = 0; e == 0 && i < n; i++)
+        e = query_print_bar(before_row(arg), &bar[i]);
+    return e;
 }
 
 static int print_answer(const struct query_options *o, struct answer_from from,

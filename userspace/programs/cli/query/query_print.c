@@ -191,7 +191,7 @@ int query_print_bar(const struct query_options *o, const struct bar_out *bar)
     if (o->format == QUERY_CHART)
         return bar->has_open_close ? query_chart_add(bar) : 0;
     if (o->export != NULL)
-        return print_written(export_bar(o->export, bar));
+        return print_written(export_bars(o->export, bar, 1));
     line_bar(o, bar);
     return printed();
 }

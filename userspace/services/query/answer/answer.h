@@ -23,7 +23,7 @@ struct answer_sink {
     void *arg;
     int (*event)(void *arg, const struct event_out *event);
     int (*count)(void *arg, const sluice_v1_QueryCount *count);
-    int (*bar)(void *arg, const struct bar_out *bar);
+    int (*bar)(void *arg, const struct bar_out *bar, uint32_t n);
     void (*on_cold)(void *arg); /* as of struct query */
     /* The fields that it reads (event_vectors.h). Its events may lack the others. 0: it needs all,
      * and the enrichment. */

@@ -21,8 +21,9 @@ struct calendar_set;
 struct bars_wanted {
     const sluice_v1_QueryRequest *request; /* its options of bars, its types and its limit */
     const struct calendar_set *calendars;  /* NULL: only the built-in one */
-    /* Gets the bars by symbol, then by time. Returns 0, 1 to end, or a negative errno. */
-    int (*each)(void *arg, const struct bar_out *bar);
+    /* Gets the next n bars, by symbol and then by time. Returns 0, 1 to end after them, or a
+     * negative errno. */
+    int (*each)(void *arg, const struct bar_out *bar, uint32_t n);
     void *arg;
     struct bars_setting setting;
     /* It begins as NULL. If each() ends a call, the result is `cut`, and the next call with the

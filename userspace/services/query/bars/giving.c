@@ -1,11 +1,20 @@
 /*
- * giving.c - see giving.h. It can stop after any bar, and its state says where to go on.
+ * giving.c - see giving.h. It can stop after any batch of bars, and its state says where to go on.
  */
 #include "query/bars/giving.h"
 
 #define DAY_NS     (PERIODS_DAY_S * NS_PER_S)
 #define LOOK_EVERY 1024u /* periods between two looks at the clock */
 #define AHEAD      8u    /* bars that are fetched into the cache */
+#define BATCH_BARS 128u
+
+/* The bars that the receiver has not got yet. */
+struct batch {
+    const struct bars_wanted *wanted;
+    const struct name *symbol; /* of the next bar */
+    uint32_t n;
+    struct bar_out bar[BATCH_BARS];
+};
 
 /* --- cuts ------------------------------------------------------------------------------------- */
 
@@ -79,36 +88,44 @@ void giving_presume_cuts(const struct making *m, uint64_t from_ns, uint64_t to_n
 
 /* --- bars ------------------------------------------------------------------------------------- */
 
-static int put(const struct giving *g, const struct bars_wanted *wanted, const struct bar *b)
+static int flush(struct batch *to)
+{
+    const uint32_t n = to->n;
+
+    to->n = 0;
+    return n > 0 ? to->wanted->each(to->wanted->arg, to->bar, n) : 0;
+}
+
+static inline int put(const struct giving *g, struct batch *to, const struct bar *b)
 {
     const struct making *m = g->making;
     const __int128 open = b->has_open_close ? b->open.price : g->close;
-    struct bar_out out;
+    struct bar_out *out = &to->bar[to->n++];
 
-    out.open = open;
-    out.close = g->close;
-    out.high = b->high;
-    out.low = b->low;
+    out->open = open;
+    out->close = g->close;
+    out->high = b->high;
+    out->low = b->low;
     if (g->has_close) {
-        out.high = MAX(MAX(open, g->close), b->has_high_low ? b->high : open);
-        out.low = MIN(MIN(open, g->close), b->has_high_low ? b->low : open);
+        out->high = MAX(MAX(open, g->close), b->has_high_low ? b->high : open);
+        out->low = MIN(MIN(open, g->close), b->has_high_low ? b->low : open);
     }
-    out.has_open_close = g->has_close;
-    out.has_high_low = g->has_close || b->has_high_low;
-    out.has_volume = m->query.type[0] != sluice_v1_EventType_QUOTE;
-    out.volume = b->volume;
-    out.has_vwap =
+    out->has_open_close = g->has_close;
+    out->has_high_low = g->has_close || b->has_high_low;
+    out->has_volume = m->query.type[0] != sluice_v1_EventType_QUOTE;
+    out->volume = b->volume;
+    out->has_vwap =
         m->request->bar_vwap && !b->lacks_turnover && (b->volume.whole > 0 || b->volume.part > 0);
-    out.vwap = out.has_vwap ? turnover_average(bar_turnover(&m->set, b), &b->volume) : 0;
-    out.time_ns = b->time_ns;
-    out.trades = b->lacks_trades ? 0 : b->trades;
-    out.symbol = g->name.text;
-    out.symbol_bytes = MIN(g->name.bytes, BAR_SYMBOL_BYTES_MAX);
-    return wanted->each(wanted->arg, &out);
+    out->vwap = out->has_vwap ? turnover_average(bar_turnover(&m->set, b), &b->volume) : 0;
+    out->time_ns = b->time_ns;
+    out->trades = b->lacks_trades ? 0 : b->trades;
+    out->symbol = to->symbol->text;
+    out->symbol_bytes = MIN(to->symbol->bytes, BAR_SYMBOL_BYTES_MAX);
+    return to->n == BATCH_BARS ? flush(to) : 0;
 }
 
 /* With `fill`, a bar without prices has the close before it. */
-static int give(struct giving *g, const struct bars_wanted *wanted, const struct bar *b)
+static inline int give(struct giving *g, struct batch *to, const struct bar *b)
 {
     if (b->has_open_close || !g->making->request->bar_fill) {
         g->has_close = b->has_open_close;
@@ -118,7 +135,7 @@ static int give(struct giving *g, const struct bars_wanted *wanted, const struct
     g->given++;
     if (!b->is_whole)
         note_cuts(g, b);
-    return (wanted != NULL ? put(g, wanted, b) : 0) ?: giving_is_at_limit(g);
+    return (to != NULL ? put(g, to, b) : 0) ?: giving_is_at_limit(g);
 }
 
 /* The next moment after a filled period that may lead to a note: only a bound's period has one.
@@ -134,8 +151,7 @@ static uint64_t next_noted_ns(const struct giving *g, uint64_t until_ns)
 }
 
 /* Fills the periods of the current symbol that have a time below before_ns. */
-static int fill(struct giving *g, const struct bars_wanted *wanted, uint64_t before_ns,
-                uint64_t end_ns)
+static int fill(struct giving *g, struct batch *to, uint64_t before_ns, uint64_t end_ns)
 {
     const struct making *m = g->making;
     struct bar empty = { 0 };
@@ -149,8 +165,8 @@ static int fill(struct giving *g, const struct bars_wanted *wanted, uint64_t bef
         g->at_ns = p.until_ns;
         empty.time_ns = p.time_ns;
         if (p.is_open && p.time_ns >= g->next_ns) {
-            e = give(g, wanted, &empty);
-            g->at_ns = wanted != NULL ? p.until_ns : next_noted_ns(g, p.until_ns);
+            e = give(g, to, &empty);
+            g->at_ns = to != NULL ? p.until_ns : next_noted_ns(g, p.until_ns);
         }
         if (e == 0 && ++g->steps % LOOK_EVERY == 0)
             e = making_look_at_clock(m);
@@ -171,8 +187,10 @@ static uint64_t period_time_ns(const struct making *m, const struct bar *b)
         .time_ns;
 }
 
-static void begin_symbol(struct giving *g, const struct bar *b)
+static void begin_symbol(struct giving *g, struct batch *to, const struct bar *b)
 {
+    if (to != NULL)
+        to->symbol = &g->making->symbols.at[b->symbol];
     g->has_symbol = true;
     g->symbol = b->symbol;
     g->name = g->making->symbols.at[b->symbol];
@@ -182,10 +200,10 @@ static void begin_symbol(struct giving *g, const struct bar *b)
     g->close = 0;
 }
 
-static int end_symbol(struct giving *g, const struct bars_wanted *wanted)
+static int end_symbol(struct giving *g, struct batch *to)
 {
     const int e = g->making->request->bar_fill && g->range.to_ns < UINT64_MAX
-                      ? fill(g, wanted, UINT64_MAX, MIN(g->range.to_ns, g->now_ns))
+                      ? fill(g, to, UINT64_MAX, MIN(g->range.to_ns, g->now_ns))
                       : 0;
 
     g->has_symbol = e != 0;
@@ -193,7 +211,7 @@ static int end_symbol(struct giving *g, const struct bars_wanted *wanted)
 }
 
 /* Gives the filled periods before the piece's next bar, and then that bar. */
-static int give_next(struct giving *g, const struct bars_wanted *wanted, const struct bar *b)
+static int give_next(struct giving *g, struct batch *to, const struct bar *b)
 {
     const struct making *m = g->making;
     const uint64_t period_ns = m->request->bar_fill ? period_time_ns(m, b) : b->time_ns;
@@ -202,13 +220,13 @@ static int give_next(struct giving *g, const struct bars_wanted *wanted, const s
     if (!g->has_calendar || g->calendar != b->calendar)
         use_calendar(g, b->calendar);
     if (!g->has_symbol)
-        begin_symbol(g, b);
+        begin_symbol(g, to, b);
     if (making_has_assumed_utc(m, b))
         making_warn(m, BARS_UTC_DAYS);
-    e = m->request->bar_fill ? fill(g, wanted, period_ns, UINT64_MAX) : 0;
+    e = m->request->bar_fill ? fill(g, to, period_ns, UINT64_MAX) : 0;
     if (e != 0)
         return e;
-    e = give(g, wanted, b);
+    e = give(g, to, b);
     g->next++;
     g->next_ns = MAX(g->next_ns, period_ns + 1);
     return e;
@@ -225,7 +243,7 @@ void giving_take_piece(struct giving *g, bool continues, bool is_open)
         g->symbol = s->at[s->order[0]].symbol;
 }
 
-int giving_run(struct giving *g, const struct bars_wanted *wanted)
+static int give_rest(struct giving *g, struct batch *to)
 {
     const struct bar_set *s = &g->making->set;
     int e = 0;
@@ -238,8 +256,20 @@ int giving_run(struct giving *g, const struct bars_wanted *wanted)
         __builtin_prefetch(ahead);
         __builtin_prefetch(ahead + 64);
         __builtin_prefetch(ahead + 128);
-        e = g->has_symbol && g->symbol != b->symbol ? end_symbol(g, wanted)
-                                                    : give_next(g, wanted, b);
+        e = g->has_symbol && g->symbol != b->symbol ? end_symbol(g, to) : give_next(g, to, b);
     }
-    return e == 0 && g->has_symbol && !g->is_open ? end_symbol(g, wanted) : e;
+    return e == 0 && g->has_symbol && !g->is_open ? end_symbol(g, to) : e;
+}
+
+int giving_run(struct giving *g, const struct bars_wanted *wanted)
+{
+    const struct name continued = g->name;
+    struct batch batch;
+
+    batch.wanted = wanted;
+    batch.symbol = &continued;
+    batch.n = 0;
+    const int e = give_rest(g, wanted != NULL ? &batch : NULL);
+
+    return e < 0 ? e : flush(&batch) ?: e;
 }

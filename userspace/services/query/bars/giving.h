@@ -3,7 +3,7 @@
  * It notes in the result which bars the range cuts, and whether they have the days of UTC.
  *
  * Thread:  that of the query.
- * Memory:  none of its own.
+ * Memory:  20 KiB of stack.
  */
 #ifndef SLUICE_STORE_BARS_GIVING_H
 #define SLUICE_STORE_BARS_GIVING_H

@@ -98,14 +98,17 @@ static int on_count(void *arg, const sluice_v1_QueryCount *count)
     return put(arg, ADMIN_BODY_QUERY_COUNT, sluice_v1_QueryCount_fields, count);
 }
 
-static int on_bar(void *arg, const struct bar_out *bar)
+static int on_bar(void *arg, const struct bar_out *bar, uint32_t n)
 {
     struct admin_query *q = arg;
     sluice_v1_QueryBar message;
+    int e = 0;
 
-    bar_to_message(&message, bar);
-    return put(q, ADMIN_BODY_QUERY_BAR, sluice_v1_QueryBar_fields, &message)
-               ?: relay_pass(&q->relay);
+    for (uint32_t i = 0; e == 0 && i < n; i++) {
+        bar_to_message(&message, &bar[i]);
+        e = put(q, ADMIN_BODY_QUERY_BAR, sluice_v1_QueryBar_fields, &message);
+    }
+    return e ?: relay_pass(&q->relay);
 }
 
 /* A file begins only with its first row or its end, so that a refused query writes nothing. */
@@ -138,11 +141,11 @@ static int write_count(void *arg, const sluice_v1_QueryCount *count)
     return budget_check(0) ?: begin_file(q) ?: export_count(q->export, count, q->type_name);
 }
 
-static int write_bar(void *arg, const struct bar_out *bar)
+static int write_bar(void *arg, const struct bar_out *bar, uint32_t n)
 {
     struct admin_query *q = arg;
 
-    return begin_file(q) ?: export_bar(q->export, bar) ?: relay_pass(&q->relay);
+    return begin_file(q) ?: export_bars(q->export, bar, n) ?: relay_pass(&q->relay);
 }
 
 /* After the last slice. An answer that finish() refuses leaves its file without an end. */

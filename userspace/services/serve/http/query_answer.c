@@ -120,12 +120,12 @@ static int on_count(void *arg, const sluice_v1_QueryCount *count)
     return budget_check(0) ?: export_count(q->export, count, q->type_name);
 }
 
-static int on_bar(void *arg, const struct bar_out *bar)
+static int on_bar(void *arg, const struct bar_out *bar, uint32_t n)
 {
     struct query_stream *q = arg;
 
-    q->sent++;
-    return export_bar(q->export, bar) ?: relay_pass(&q->relay);
+    q->sent += n;
+    return export_bars(q->export, bar, n) ?: relay_pass(&q->relay);
 }
 
 /* Waits for the barrier, or checks the lag, if the request asks for that. */

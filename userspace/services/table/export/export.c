@@ -478,54 +478,121 @@ int export_count(struct export *x, const sluice_v1_QueryCount *count,
     return write_if_full(x);
 }
 
-static int put_bar_price(struct export *x, struct column_vector *v, const struct bar_column *c,
-                         const __int128 *price)
+/* Writes the prices behind the vector's values. Returns the number of the first bar that is refused,
+ * or n. */
+static uint32_t write_prices(struct export *x, struct column_vector *v, const struct bar_column *c,
+                             const struct bar_out *bar, uint32_t n)
 {
-    bool rounded = false;
+    const bool may_round = c->is_quotient || x->options.has_decimals;
+    const struct column_divisor by = x->of_prices;
+    const struct bar_column column = *c;
+    __int128 *to = (__int128 *)v->values + v->length;
 
-    if (price != NULL)
-        column_put_decimal(v, x->batch->rows, column_divided(*price, &x->of_prices, &rounded));
-    return rounded && !c->is_quotient && !x->options.has_decimals ? refuse_rounding(x) : 0;
+    for (uint32_t i = 0; i < n; i++) {
+        const __int128 *price = bar_column_price(&column, &bar[i]);
+        bool rounded = false;
+
+        to[i] = price != NULL ? column_divided(*price, &by, &rounded) : 0;
+        if (rounded && !may_round) {
+            (void)refuse_rounding(x);
+            return i;
+        }
+    }
+    return n;
 }
 
-static int put_bar_volume(struct export *x, struct column_vector *v, const struct decimal_sum *sum)
+/* The same for the volumes. */
+static uint32_t write_volumes(struct export *x, struct column_vector *v, const struct bar_out *bar,
+                              uint32_t n)
 {
     const unsigned decimals = x->batch->schema.decimals;
+    __int128 *to = (__int128 *)v->values + v->length;
     char text[DECIMAL_TEXT_BYTES];
-    bool rounded = false;
-    __int128 value;
 
-    if (column_sum(sum, decimals, &value, &rounded) < 0)
-        return text_fail(x->error, sizeof x->error, -ERANGE,
-                         "a bar's volume is %s, and has more than %u digits with %u decimals: set "
-                         "`decimals` to fewer",
-                         decimal_sum_text(text, sum), COLUMN_PRECISION, decimals);
-    column_put_decimal(v, x->batch->rows, value);
-    return rounded && !x->options.has_decimals ? refuse_rounding(x) : 0;
+    for (uint32_t i = 0; i < n; i++) {
+        bool rounded = false;
+
+        if (column_sum(&bar[i].volume, decimals, &to[i], &rounded) < 0) {
+            (void)text_fail(x->error, sizeof x->error, -ERANGE,
+                            "a bar's volume is %s, and has more than %u digits with %u decimals: "
+                            "set `decimals` to fewer",
+                            decimal_sum_text(text, &bar[i].volume), COLUMN_PRECISION, decimals);
+            return i;
+        }
+        if (rounded && !x->options.has_decimals) {
+            (void)refuse_rounding(x);
+            return i;
+        }
+    }
+    return n;
 }
 
-int export_bar(struct export *x, const struct bar_out *bar)
+/* Adds n bars to a vector. Its decimals are written already. */
+static void put_bar_column(const struct column_batch *b, struct column_vector *v,
+                           const struct bar_column *c, const struct bar_out *bar, uint32_t n)
+{
+    const uint32_t row = b->rows;
+    int64_t *number = (int64_t *)v->values + row;
+    const char *valid_symbol = NULL;
+
+    for (uint32_t i = 0; c->kind == BAR_PRICE && i < n; i++)
+        if (bar_column_price(c, &bar[i]) == NULL)
+            column_set_null(v, row + i);
+    for (uint32_t i = 0; c->kind == BAR_VOLUME && i < n; i++)
+        if (!bar[i].has_volume)
+            column_set_null(v, row + i);
+    for (uint32_t i = 0; c->kind == BAR_COUNT && i < n; i++)
+        number[i] = (int64_t)bar[i].trades;
+    for (uint32_t i = 0; c->kind == BAR_TIME && i < n; i++) {
+        number[i] = (int64_t)(b->schema.nanoseconds ? bar[i].time_ns : bar[i].time_ns / 1000);
+        if (number[i] < 0) { /* nanoseconds end in 2262 */
+            number[i] = 0;
+            column_set_null(v, row + i);
+        }
+    }
+    for (uint32_t i = 0; c->kind == BAR_TEXT && i < n; i++) {
+        if (bar[i].symbol == valid_symbol)
+            column_put_text(v, row + i, bar[i].symbol, bar[i].symbol_bytes);
+        else if (column_put_any_text(v, row + i, bar[i].symbol, bar[i].symbol_bytes))
+            valid_symbol = bar[i].symbol;
+    }
+    if (c->kind != BAR_TEXT)
+        v->length += n;
+}
+
+/* Adds the bars in front of the first one that is refused. */
+static int put_bars(struct export *x, const struct bar_out *bar, uint32_t n)
 {
     struct column_batch *b = x->batch;
+    uint32_t good = n;
+
+    for (unsigned i = 0; i < b->schema.columns; i++) {
+        const struct bar_column *c = x->of_bar[x->chosen->at[i]];
+
+        if (!column_make_room(&b->vector[i], b->rows, n))
+            return -ENOMEM;
+        if (c->kind == BAR_PRICE)
+            good = write_prices(x, &b->vector[i], c, bar, good);
+        else if (c->kind == BAR_VOLUME)
+            good = write_volumes(x, &b->vector[i], bar, good);
+    }
+    for (unsigned i = 0; i < b->schema.columns; i++)
+        put_bar_column(b, &b->vector[i], x->of_bar[x->chosen->at[i]], bar, good);
+    b->rows += good;
+    return good < n ? -ERANGE : write_if_full(x);
+}
+
+int export_bars(struct export *x, const struct bar_out *bar, uint32_t n)
+{
     int e = 0;
 
-    if (x->options.format == EXPORT_TEXT)
-        return rows_bar(&x->text, x->request, bar);
-    for (unsigned i = 0; e == 0 && i < b->schema.columns; i++) {
-        const struct bar_column *c = x->of_bar[x->chosen->at[i]];
-        struct column_vector *v = &b->vector[i];
-
-        if (c->kind == BAR_PRICE)
-            e = put_bar_price(x, v, c, bar_column_price(c, bar));
-        else if (c->kind == BAR_TIME)
-            (void)column_put_time(b, v, bar->time_ns);
-        else if (c->kind == BAR_COUNT)
-            column_put_long(v, b->rows, (int64_t)bar->trades);
-        else if (c->kind == BAR_TEXT)
-            (void)column_put_any_text(v, b->rows, bar->symbol, bar->symbol_bytes);
-        else if (bar->has_volume)
-            e = put_bar_volume(x, v, &bar->volume);
+    for (uint32_t from = 0, step = 1; e == 0 && from < n; from += step) {
+        if (x->options.format == EXPORT_TEXT) {
+            e = rows_bar(&x->text, x->request, &bar[from]);
+        } else {
+            step = MIN(n - from, x->rows_unseen - x->batch->rows % x->rows_unseen);
+            e = put_bars(x, &bar[from], step);
+        }
     }
-    b->rows++;
-    return e < 0 ? e : write_if_full(x);
+    return e;
 }

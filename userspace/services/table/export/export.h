@@ -63,7 +63,7 @@ int export_event(struct export *x, const struct event_out *event,
 int export_vectors(struct export *x, const struct event_vectors *events);
 int export_count(struct export *x, const sluice_v1_QueryCount *count,
                  const char *(*type_name)(unsigned type));
-int export_bar(struct export *x, const struct bar_out *bar);
+int export_bars(struct export *x, const struct bar_out *bar, uint32_t n);
 /* Before export_end(): a Parquet or Arrow file names in its metadata what the answer may lack, so
  * that the warning stays with the data. */
 void export_note_end(struct export *x, const sluice_v1_QueryEnd *end);
