@@ -21,10 +21,11 @@ void making_clear(struct making *m)
     names_fini(&m->symbols);
     amendments_fini(&m->changes);
     free(m->cover.at);
-    m->cover = (struct bar_cover){ 0 };
+    free(m->stale.at);
+    m->cover = m->stale = (struct bar_cover){ 0 };
     for (uint32_t i = 0; i < m->stored_n; i++)
         free(m->stored[i].venue);
-    m->stales = m->stored_n = m->stored_keys = 0;
+    m->stored_n = m->stored_keys = 0;
     m->has_hidden_trades = m->continues_stored = m->has_stored_venues = false;
     feeds_fini(&m->feeds);
     m->feeds = (struct feeds){ 0 };
@@ -36,7 +37,6 @@ void making_fini(struct making *m)
     bar_set_fini(&m->set);
     names_fini(&m->names);
     free(m->facts);
-    free(m->stale);
     free(m->stored);
 }
 
@@ -169,14 +169,6 @@ uint32_t making_date(const struct making *m, uint64_t ns, uint64_t length_ns)
     return dates_of_bar(ns, length_ns, making_offset_s(m, ns), m->choices.chosen.date);
 }
 
-void making_seek(struct making *m, const struct calendar *c, uint64_t ns)
-{
-    if (c != m->period_calendar)
-        m->range = making_range(m, c);
-    m->period = periods_seek(&m->periods, c, &m->cursor, ns);
-    m->period_calendar = c;
-}
-
 int making_conditions(struct making *m)
 {
     const int e = m->asks_conditions ? choices_read(&m->choices) : 0;
@@ -216,10 +208,11 @@ int making_currency(const struct making *m, struct bar *b, uint32_t currency)
 
 int making_stale(struct making *m, uint32_t symbol, uint64_t ns)
 {
-    if (!ALLOC_GROW(m->stale, m->stales_room, m->stales + 1))
-        return -ENOMEM;
-    m->stale[m->stales++] = (struct stale_minute){ ns / INDEX_MINUTE_NS, symbol };
-    return 0;
+    const uint64_t from_ns = ns - ns % INDEX_MINUTE_NS;
+
+    return bar_cover_add(&m->stale,
+                         (struct bar_span){ .from_ns = from_ns,
+                                            .until_ns = from_ns + MIN(INDEX_MINUTE_NS, ~from_ns) });
 }
 
 /* --- parts ------------------------------------------------------------------------------------ */

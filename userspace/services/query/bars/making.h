@@ -7,6 +7,7 @@
 #ifndef SLUICE_STORE_BARS_MAKING_H
 #define SLUICE_STORE_BARS_MAKING_H
 
+#include <errno.h>
 #include <sys/param.h>
 
 #include "proto/admin.pb.h"
@@ -50,11 +51,6 @@ struct stored_symbol {
     } * venue;
 };
 
-/* A minute of a symbol whose bars in the indexes do not answer the query. */
-struct stale_minute {
-    uint64_t minute, symbol;
-};
-
 /* The facts that a query has found about a name, as a venue or as a source. */
 struct name_facts {
     /* NULL until they are needed: the calendar of this venue, and that of this source's events
@@ -66,7 +62,6 @@ struct name_facts {
     bool has_trades, has_conditions, has_attributes;
 };
 
-#define MAKING_SUCCESSORS  8192u
 #define MAKING_ERROR_BYTES YAML_ERROR_BYTES
 
 struct making {
@@ -99,8 +94,7 @@ struct making {
     struct name_facts *facts; /* for the first of those */
     uint32_t facts_n, facts_room;
     uint32_t symbol_hint, source_hint, venue_hint;
-    uint32_t successor[MAKING_SUCCESSORS]; /* hints: the symbol that followed each one last */
-    struct period period;                  /* the one that was found last */
+    struct period period; /* the one that was found last */
     const struct calendar *period_calendar;
     struct periods_cursor cursor;
     struct dated_range range; /* making_range() of that calendar */
@@ -109,8 +103,7 @@ struct making {
     struct names symbols;
     struct changes changes;
     bool has_hidden_trades; /* which release 0.3 has put into the indexes' kinds of amendments */
-    struct stale_minute *stale;
-    uint32_t stales, stales_room;
+    struct bar_cover stale; /* the minutes whose bars in the indexes do not answer the query */
     struct stored_symbol *stored; /* for the first symbols */
     uint32_t stored_n, stored_room, stored_keys;
     bool continues_stored;  /* trades may continue the stored bars of some symbol */
@@ -191,6 +184,14 @@ void making_clear(struct making *m);
 
 /* Returns the number of a source or venue, which has its facts from then on, or -ENOMEM. */
 int64_t making_name(struct making *m, uint32_t *hint, const void *text, size_t bytes);
+/* Finds a symbol's number. */
+static inline int making_symbol(struct making *m, const void *text, size_t bytes, uint32_t *ret)
+{
+    const int64_t number = names_get(&m->symbols, 0, text, bytes);
+
+    *ret = (uint32_t)number;
+    return number < 0 ? -ENOMEM : number < 2 * QUERY_GROUPS_MAX ? 0 : -E2BIG;
+}
 /* Gives the detail the numbers of these names. */
 int making_names(struct making *m, const void *source, size_t source_bytes, const void *symbol,
                  size_t symbol_bytes, struct detail *ret);
@@ -207,18 +208,13 @@ struct dated_range making_range(const struct making *m, const struct calendar *c
 struct period making_days(const struct making *m, uint64_t ns);
 /* The date of a stored bar, or 0 if it has none or the query has sessions. */
 uint32_t making_date(const struct making *m, uint64_t ns, uint64_t length_ns);
-/* The slow way of making_period(). */
-void making_seek(struct making *m, const struct calendar *c, uint64_t ns);
 
 /* Finds the period of a moment as m->period, and the calendar's range as m->range. */
 static inline void making_period(struct making *m, const struct calendar *c, uint64_t ns)
 {
-    if (c == m->period_calendar && ns >= m->period.from_ns && ns < m->period.until_ns)
-        return;
-    if (c == m->period_calendar && m->cursor.divides && periods_cursor_has(&m->cursor, c, ns))
-        periods_divide(&m->periods, &m->cursor.hours, ns, &m->period);
-    else
-        making_seek(m, c, ns);
+    if (c != m->period_calendar)
+        m->range = making_range(m, m->period_calendar = c);
+    periods_move(&m->periods, c, &m->cursor, ns, &m->period);
 }
 
 /* For trades that may have special sale conditions. Returns 0 if they need no look, 1 if nobody has
@@ -227,7 +223,7 @@ static inline void making_period(struct making *m, const struct calendar *c, uin
 int making_conditions(struct making *m);
 /* Gives a bar this currency, which may be 0. It refuses a second one. */
 int making_currency(const struct making *m, struct bar *b, uint32_t currency);
-/* Notes that the trades of this minute have to be read one by one. */
+/* Notes that the trades of this minute have to be scanned. */
 int making_stale(struct making *m, uint32_t symbol, uint64_t ns);
 
 /* Returns 0, 1 if the query is late, or -ECANCELED. */

@@ -1,6 +1,6 @@
 /*
- * patch.c - makes a patch in two passes over a part. The first pass reads only indexes, and finds
- * the minutes with a hidden trade. The second pass reads the visible trades of these minutes.
+ * patch.c - makes a patch in two passes over a part. The first pass marks the minutes that may
+ * have a hidden trade. The second pass scans the visible trades of these minutes.
  */
 #include "query/bars/patch.h"
 
@@ -8,7 +8,8 @@
 #include <stdlib.h>
 #include <xxhash.h>
 
-#include "proto/event.pb.h"
+#include "query/bars/ticks.h"
+#include "query/engine/scans.h"
 
 struct patch_minute {
     uint64_t symbol; /* a hash of its name, because a summary and its frames have different rows */
@@ -26,8 +27,10 @@ struct patching {
     struct making *making;
     struct bar_set set;  /* a bar for each minute with a hidden trade */
     struct patch *patch; /* from the second pass on */
-    struct opened *part;
+    const struct opened *part;
+    struct part_list stripes;
     struct whole_minutes minutes;
+    bool *is_hidden; /* for each kind of the index: has it trades, of which the query sees none? */
 };
 
 static uint32_t count_below(const struct patch *p, uint64_t symbol, bool or_equal)
@@ -45,17 +48,15 @@ static uint32_t count_below(const struct patch *p, uint64_t symbol, bool or_equa
     return low;
 }
 
-static struct patch_cursor cursor_of(const struct patch *p, const struct index_symbol *symbol)
+struct patch_cursor patch_cursor_of(const struct unpacked *patch, const struct index_symbol *symbol)
 {
+    if (patch == NULL)
+        return (struct patch_cursor){ 0 };
+    const struct patch *p = patch->data;
     const uint64_t hash = XXH3_64bits(symbol->name, symbol->name_bytes);
 
     return (struct patch_cursor){ p->at + count_below(p, hash, false),
                                   p->at + count_below(p, hash, true) };
-}
-
-struct patch_cursor patch_cursor_of(const struct unpacked *patch, const struct index_symbol *symbol)
-{
-    return patch != NULL ? cursor_of(patch->data, symbol) : (struct patch_cursor){ 0 };
 }
 
 const struct index_bar *patch_apply(struct patch_cursor *c, const struct index_bar *bar)
@@ -67,77 +68,81 @@ const struct index_bar *patch_apply(struct patch_cursor *c, const struct index_b
 
 /* --- the first pass --------------------------------------------------------------------------- */
 
-struct marking {
-    struct patching *patching;
-    bool *is_trade; /* for each kind of the index: do the index's bars have its events? */
-};
-
-static int bar_of(struct patching *p, uint32_t symbol, uint64_t ns, struct bar **ret)
+static int mark(struct patching *p, const void *name, size_t bytes, uint64_t ns)
 {
-    const int e = bar_set_get(&p->set, symbol, ns - ns % INDEX_MINUTE_NS, false, ret);
+    struct bar *marked;
+    uint32_t symbol;
+    const int e = making_symbol(p->making, name, bytes, &symbol)
+                      ?: bar_set_get(&p->set, symbol, ns - ns % INDEX_MINUTE_NS, false, &marked);
 
     return p->set.n > PATCH_MINUTES_MAX ? -E2BIG : e;
 }
 
-/* Marks the minutes in which a division hides a trade. No selection is open, so its cursor is
- * free. */
-static int mark_divided(struct patching *p, uint32_t row, uint32_t symbol)
-{
-    struct index_cursor *cursor = &p->making->selection.cursor;
-    const struct index_event *event;
-    struct bar *marked;
-    int e = index_cursor_open(cursor, p->part->index, row, p->minutes.from_ns, false);
-
-    while (e == 0 && (e = index_cursor_next(cursor, &event)) == 1) {
-        if (event->time_ns >= p->minutes.to_ns)
-            return 0;
-        e = opened_hides(p->part, event) ? bar_of(p, symbol, event->time_ns, &marked) : 0;
-    }
-    return e;
-}
-
 static int mark_row(void *arg, uint32_t row)
 {
-    const struct marking *k = arg;
-    struct patching *p = k->patching;
-    const struct opened *o = p->part;
+    struct patching *p = arg;
     struct index_symbol name;
     struct index_count count;
     struct index_list l;
-    struct bar *marked;
-    bool is_divided = false;
-    int e = index_get_symbol(o->index, row, &name);
-    const int64_t symbol = e ?: names_get(&p->making->symbols, 0, name.name, name.name_bytes);
+    int e =
+        index_get_symbol(p->part->index, row, &name) ?: index_counts_open(&l, p->part->index, row);
 
-    e = symbol < 0 ? (int)symbol : index_counts_open(&l, o->index, row);
     while (e == 0 && (e = index_counts_next(&l, &count)) == 1) {
         const uint64_t ns = count.minute * INDEX_MINUTE_NS;
 
-        e = 0;
-        if (!k->is_trade[count.kind] || ns < p->minutes.from_ns || ns >= p->minutes.to_ns)
-            continue;
-        if (!opened_wants(o, count.kind))
-            e = bar_of(p, (uint32_t)symbol, ns, &marked);
-        is_divided |= o->divided != NULL && o->divided[count.kind] != 0;
+        e = p->is_hidden[count.kind] && ns >= p->minutes.from_ns && ns < p->minutes.to_ns
+                ? mark(p, name.name, name.name_bytes, ns)
+                : 0;
     }
-    return e == 0 && is_divided ? mark_divided(p, row, (uint32_t)symbol) : e;
+    return e;
 }
 
-static int mark_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
+/* Marks the minutes of the kinds that are hidden as a whole, by the index's counts. */
+static int mark_kinds(struct patching *p)
 {
-    struct marking k = { arg, calloc(o->index->header.kinds + 1, sizeof(bool)) };
-    int e = k.is_trade != NULL ? 0 : -ENOMEM;
+    const struct index *x = p->part->index;
+    int e = (p->is_hidden = calloc(x->header.kinds + 1, sizeof(bool))) != NULL ? 0 : -ENOMEM;
 
-    for (uint32_t i = 0; e == 0 && i < o->index->header.kinds; i++) {
+    for (uint32_t i = 0; e == 0 && i < x->header.kinds; i++) {
         struct index_kind kind = { 0 };
 
-        e = index_get_kind(o->index, i, &kind);
-        k.is_trade[i] = kind.type == sluice_v1_EventType_TRADE && (kind.flags & KIND_AMENDS) == 0;
+        e = index_get_kind(x, i, &kind);
+        p->is_hidden[i] = kind.type == sluice_v1_EventType_TRADE &&
+                          (kind.flags & KIND_AMENDS) == 0 && !opened_wants(p->part, i);
     }
-    k.patching->part = o;
-    e = e ?: making_rows(k.patching->making, o, mark_row, &k);
-    free(k.is_trade);
+    return e ?: making_rows(p->making, p->part, mark_row, p);
+}
+
+static int mark_scan(void *arg, struct scan *s)
+{
+    int e = 0;
+
+    for (const struct scan_row *row = s->row; e == 0 && row < s->row + s->rows; row++)
+        e = mark(arg, s->stripe->symbol[row->symbol].text, s->stripe->symbol[row->symbol].bytes,
+                 row->time_ns);
     return e;
+}
+
+/* Marks the minutes of the trades that have a withdrawal's records, times and symbol. */
+static int mark_withdrawal(struct patching *p, const struct withdrawal *by)
+{
+    const size_t first = parts_search(&p->stripes, by->first);
+    const size_t end = MIN(parts_search(&p->stripes, by->last) + 1, p->stripes.n);
+    struct query q = p->making->query;
+    const struct scan_wish w = { .query = &q,
+                                 .from_ns = MAX(p->minutes.from_ns, by->scope.from_ns),
+                                 .to_ns = MIN(p->minutes.to_ns, by->scope.to_ns ?: UINT64_MAX) };
+
+    q.expiry = NULL;
+    q.first = MAX(q.first, by->first);
+    q.last = MIN(q.last, by->last);
+    if (by->scope.by_symbol) {
+        q.symbols = 1;
+        strcpy(q.symbol[0].text, by->scope.symbol);
+    }
+    return scans_visit(&p->making->run,
+                       &(struct part_list){ .at = p->stripes.at + first, .n = end - first }, &w,
+                       mark_scan, p);
 }
 
 static int by_symbol_and_minute(const void *a, const void *b)
@@ -171,66 +176,67 @@ static int list_marked(struct patching *p, bool is_too_large)
 /* --- the second pass -------------------------------------------------------------------------- */
 
 /* As in an index, a trade counts even if it is cancelled later: its minute is then a stale one. */
-static int on_trade(void *arg, const struct event_out *event, bool matches)
+static int add_trade(struct patching *p, const struct event_out *event, struct bar *b)
 {
-    struct patching *p = arg;
-    struct bar_price price;
     struct detail d;
     struct trade t;
-    struct bar *b;
-    int e = making_detail(p->making, event, sluice_v1_Event_trade_tag, &d);
+    const int e = making_detail(p->making, event, sluice_v1_Event_trade_tag, &d);
 
     if (e <= 0 || !making_trade(p->making, &d, &t))
         return MIN(e, 0);
-    e = bar_of(p, d.symbol, event->time_ns, &b);
-    if (e < 0)
-        return e;
-    price = (struct bar_price){ t.price, event->time_ns, d.number[sluice_v1_Trade_sequence_tag],
-                                .source = d.source };
+    const struct bar_price price = { t.price, event->time_ns, d.number[TRADE(sequence)],
+                                     .source = d.source };
+
     b->trades++;
     decimal_add(&b->volume, t.size, t.size_scale);
     bar_add_high_low(b, t.price, t.price);
     return bar_add_open_close(&p->set, b, price, price);
 }
 
-/* Reads each run of consecutive marked minutes. */
-static int read_row(void *arg, uint32_t row)
+static int add_scan(void *arg, struct scan *s)
 {
     struct patching *p = arg;
-    struct index_symbol name;
-    int e = index_get_symbol(p->part->index, row, &name);
+    struct event_out event;
+    int e = 0;
 
-    if (e < 0)
-        return e;
-    for (struct patch_cursor c = cursor_of(p->patch, &name); e == 0 && c.at != c.end;) {
-        const uint64_t first = c.at->bar.minute;
-        uint64_t end = first;
+    for (const struct scan_row *row = s->row; e == 0 && row < s->row + s->rows; row++) {
+        const struct stripe_symbol *name = &s->stripe->symbol[row->symbol];
+        const struct patch_minute key = { .symbol = XXH3_64bits(name->text, name->bytes),
+                                          .bar.minute = row->time_ns / INDEX_MINUTE_NS };
+        const struct patch_minute *marked =
+            bsearch(&key, p->patch->at, p->patch->n, sizeof key, by_symbol_and_minute);
 
-        for (; c.at != c.end && c.at->bar.minute == end; c.at++)
-            end++;
-        e = making_read(p->making, p->part, row, first * INDEX_MINUTE_NS, end * INDEX_MINUTE_NS,
-                        on_trade, p);
+        if (marked != NULL)
+            e = scan_event(s, row, &event) ?: add_trade(p, &event, &p->set.at[marked->number]);
     }
     return e;
 }
 
-static int read_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
+static int add_marked(struct patching *p)
 {
-    struct patching *p = arg;
+    struct scan_wish w = { .query = &p->making->query,
+                           .from_ns = UINT64_MAX,
+                           .fields = EVENT_TOP_BIT(sluice_v1_Event_source_tag) | TRADE_NUMBERS };
 
-    p->part = o;
-    return making_rows(p->making, o, read_row, p);
+    for (const struct bar *b = p->set.at; b < p->set.at + p->set.n; b++) {
+        w.from_ns = MIN(w.from_ns, b->time_ns);
+        w.to_ns = MAX(w.to_ns, b->time_ns + MIN(INDEX_MINUTE_NS, ~b->time_ns));
+    }
+    return scans_visit(&p->making->run, &p->stripes, &w, add_scan, p);
 }
 
-static int make(struct patching *p, struct part *part)
+static int make(struct patching *p)
 {
-    struct run *run = &p->making->run;
-    int e = visible_walk(run, part, p->minutes, mark_part, p);
+    int e = mark_kinds(p);
 
+    if (e == 0 && (p->set.n > 0 || p->part->divisions > 0))
+        e = stripes_list(&p->making->run, p->part->part, &p->stripes);
+    for (uint32_t i = 0; e == 0 && i < p->part->divisions; i++)
+        e = mark_withdrawal(p, p->part->division[i].by);
     if (e == 0 || e == -E2BIG)
         e = list_marked(p, e == -E2BIG);
     if (e == 0 && p->patch->n > 0)
-        e = visible_walk(run, part, p->minutes, read_part, p);
+        e = add_marked(p);
     for (uint32_t i = 0; e == 0 && i < p->patch->n; i++) {
         const struct bar *b = &p->set.at[p->patch->at[i].number];
 
@@ -247,17 +253,19 @@ static int make(struct patching *p, struct part *part)
     return e;
 }
 
-int patch_get(struct making *m, const struct opened *o, struct whole_minutes minutes,
-              struct unpacked **ret)
+int patch_get(struct making *m, const struct opened *o, struct unpacked **ret)
 {
+    const struct whole_minutes minutes = visible_minutes(o->part, m->query.from_ns, m->query.to_ns);
     const struct unpacked_key key = visible_key(o, &m->query, minutes, UNPACKED_VISIBLE_BARS, 0);
     struct unpacked *cached = unpacked_get(key);
 
     if (cached == NULL) {
-        struct patching p = { .making = m, .minutes = minutes };
-        const int e = make(&p, o->part);
+        struct patching p = { .making = m, .part = o, .minutes = minutes };
+        const int e = make(&p);
 
         bar_set_fini(&p.set);
+        parts_put(&p.stripes);
+        free(p.is_hidden);
         if (e != 0) {
             free(p.patch);
             return e;

@@ -14,10 +14,9 @@
 
 #define PATCH_MINUTES_MAX 131072u
 
-/* Finds or makes the patch for the query's symbols. *ret is for unpacked_put(), and NULL if the
- * patch would be too large. Returns as making_read(). */
-int patch_get(struct making *m, const struct opened *o, struct whole_minutes minutes,
-              struct unpacked **ret);
+/* Finds or makes the patch for the query's symbols and whole minutes. *ret is for unpacked_put(), and NULL if the
+ * patch would be too large. Returns as a step of making.h. */
+int patch_get(struct making *m, const struct opened *o, struct unpacked **ret);
 
 /* The replaced minutes of one symbol that are still ahead. */
 struct patch_cursor {

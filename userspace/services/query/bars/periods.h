@@ -70,6 +70,18 @@ static inline void periods_divide(const struct periods *p, const struct period *
     ret->is_open = true;
 }
 
+/* Makes *period that of this moment. It is zeros, or the last one that the cursor has found. */
+static inline void periods_move(const struct periods *p, const struct calendar *c,
+                                struct periods_cursor *cursor, uint64_t ns, struct period *period)
+{
+    if (c == cursor->calendar && ns >= period->from_ns && ns < period->until_ns)
+        return;
+    if (cursor->divides && periods_cursor_has(cursor, c, ns))
+        periods_divide(p, &cursor->hours, ns, period);
+    else
+        *period = periods_seek(p, c, cursor, ns);
+}
+
 /* The moment at which an auction counts that was reported at ns: the nearest one in that day's
  * regular session, or in its extended one if p has that. It is ns if there is none. */
 uint64_t periods_auction_ns(const struct periods *p, const struct calendar *c, uint64_t ns);

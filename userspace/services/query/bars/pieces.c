@@ -189,7 +189,9 @@ int pieces_begin(struct pieces *p, struct making *m)
 
     if (e != 0)
         return e;
-    if (bars > (m->query.symbols > 0 && m->request->limit == 0 ? BARS_USUAL : BARS_FEW))
+    if (bars > (m->request->limit > 0  ? size_for_tests() ?: BARS_FEW
+                : m->query.symbols > 0 ? BARS_USUAL
+                                       : BARS_FEW))
         return begin_with_survey(p, m);
     reserve(p, bars);
     p->piece.bars_max = p->bars_max;

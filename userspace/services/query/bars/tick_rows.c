@@ -1,325 +1,215 @@
 /*
- * tick_rows.c - adds the trades or quotes of stripes to their bars.
- *
- * A scan gives the rows by symbol. Neighbours with the same symbol and texts are a stretch, for
- * which names, calendar and conditions are looked up once. The rows of a stretch that fall into one
- * period are summed up, and reach their bar together. All others go through ticks.c one by one.
+ * tick_rows.c - scans stripes, and adds the sums that their tasks have made (tick_sums.h) to the
+ * bars. The rows that are in no sum, or whose sum does not fit, go through ticks.c one by one.
  */
-#include <errno.h>
-
-#include "query/bars/ticks.h"
+#include "query/bars/tick_sums.h"
 #include "query/engine/scans.h"
 
-#define TRADE(field) sluice_v1_Trade_##field##_tag
-#define QUOTE(field) sluice_v1_Quote_##field##_tag
-#define TEXTS        3u
+#define TRADE_TEXTS (TRADE_BIT(venue) | TRADE_BIT(conditions) | TRADE_BIT(currency))
+#define QUOTE_TEXTS (QUOTE_BIT(bid_venue) | QUOTE_BIT(ask_venue) | QUOTE_BIT(currency))
 
-static const uint8_t trade_texts[TEXTS] = { TRADE(venue), TRADE(conditions), TRADE(currency) };
-static const uint8_t quote_texts[TEXTS] = { QUOTE(bid_venue), QUOTE(ask_venue), QUOTE(currency) };
-static const uint8_t trade_numbers[] = { TRADE(price), TRADE(price_scale), TRADE(size),
-                                         TRADE(size_scale), TRADE(sequence) };
-static const uint8_t quote_numbers[] = { QUOTE(bid_price), QUOTE(bid_size),    QUOTE(ask_price),
-                                         QUOTE(ask_size),  QUOTE(price_scale), QUOTE(sequence) };
-
-struct folding {
+struct merging {
     struct adding *adding;
     struct making *making;
     struct scan *scan;
     bool is_of_quotes;
-    const uint8_t *text_field;
-    /* Of the current chunk. */
-    unsigned chunk, varying;
-    struct stripe_vector source, field[DETAIL_FIELDS];
-    const uint64_t *varying_text[TEXTS + 1];
-    /* Of the current stretch. */
+    /* Of the last sum: */
+    uint32_t stripe_symbol;
     struct detail detail;
     const struct calendar *calendar;
     uint32_t venue, currency;
 };
 
-/* Some rows of one period. */
-struct sum {
-    const struct scan_row *open, *close;
-    __int128 high, low;
-    uint64_t ticks;
-};
-
-static void use_chunk(struct folding *f, unsigned chunk)
+/* Reads a simple row's source, and its fields that the scan has loaded. The others stay. */
+static int read_detail(const struct merging *g, const struct scan_row *row, struct detail *ret)
 {
-    const enum scan_message message = f->is_of_quotes ? SCAN_QUOTE : SCAN_TRADE;
+    const struct scan *s = g->scan;
+    const struct wire source =
+        stripe_text(scan_column(s, row->chunk, SCAN_EVENT, sluice_v1_Event_source_tag), row->row);
+    const int64_t number = making_name(g->making, &g->making->source_hint, source.at,
+                                       MIN(wire_left(&source), INDEX_SOURCE_BYTES));
+    const uint32_t texts = g->is_of_quotes ? QUOTE_TEXTS : TRADE_TEXTS;
 
-    f->chunk = chunk;
-    f->varying = 0;
-    f->source = *scan_column(f->scan, chunk, SCAN_EVENT, sluice_v1_Event_source_tag);
-    for (unsigned i = 0; i < DETAIL_FIELDS; i++)
-        f->field[i] = *scan_column(f->scan, chunk, message,
-                                   (f->scan->fields & EVENT_DETAIL_BIT(i)) != 0 ? i : 0);
-    for (unsigned i = 0; i <= TEXTS; i++) {
-        const struct stripe_vector *v = i < TEXTS ? &f->field[f->text_field[i]] : &f->source;
-
-        if (v->mask != 0)
-            f->varying_text[f->varying++] = v->value;
-    }
-}
-
-static inline bool is_simple(const struct folding *f, const struct scan_row *row)
-{
-    const uint8_t wanted = ROW_IS_PLAIN | ROW_MATCHES;
-
-    return (row->flags & wanted) == wanted &&
-           (f->making->changes.n == 0 || !amendments_change_row(&f->making->changes, f->scan, row));
-}
-
-static inline bool is_alike(const struct folding *f, const struct scan_row *first,
-                            const struct scan_row *row)
-{
-    if (row->symbol != first->symbol || row->chunk != first->chunk)
-        return false;
-    for (unsigned i = 0; i < f->varying; i++)
-        if (f->varying_text[i][row->row] != f->varying_text[i][first->row])
-            return false;
-    return is_simple(f, row);
-}
-
-static int begin_stretch(struct folding *f, const struct scan_row *row)
-{
-    const struct stripe_symbol *name = &f->scan->stripe->symbol[row->symbol];
-    const struct wire source = stripe_text(&f->source, row->row);
-    struct detail *d = &f->detail;
-    const uint32_t before = d->symbol;
-    int e;
-
-    /* Each stripe has about the same symbols in the same order. */
-    f->making->symbol_hint = f->making->successor[before % MAKING_SUCCESSORS];
-    e = making_names(f->making, source.at, MIN(wire_left(&source), INDEX_SOURCE_BYTES), name->text,
-                     name->bytes, d);
-    f->making->successor[before % MAKING_SUCCESSORS] = d->symbol;
-    for (unsigned i = 0; i < TEXTS; i++) {
-        const struct wire text = stripe_text(&f->field[f->text_field[i]], row->row);
-
-        d->text[f->text_field[i]] = text.at;
-        d->number[f->text_field[i]] = wire_left(&text);
-    }
-    f->currency = detail_currency(d, f->text_field[TEXTS - 1]);
-    return e
-               ?: venues_find(f->making, d, f->is_of_quotes ? ticks_quote_venue(d) : TRADE(venue),
-                              &f->venue, &f->calendar);
-}
-
-static inline uint64_t number(const struct folding *f, unsigned field, const struct scan_row *row)
-{
-    return stripe_value(&f->field[field], row->row);
-}
-
-__attribute__((always_inline)) static inline bool
-price_of(const struct folding *f, const struct scan_row *row, bool is_quote, __int128 *ret)
-{
-    if (!is_quote) {
-        *ret = decimal_of(wire_unzigzag(number(f, TRADE(price), row)),
-                          (unsigned)number(f, TRADE(price_scale), row));
-        return true;
-    }
-    return ticks_quote_price(
-        &(struct tick_quote){ number(f, QUOTE(bid_price), row), number(f, QUOTE(bid_size), row),
-                              number(f, QUOTE(ask_price), row), number(f, QUOTE(ask_size), row),
-                              (uint32_t)number(f, QUOTE(price_scale), row) },
-        f->making->request->bar_price, ret);
-}
-
-/* The times around `ns` that have the same bar, or none, after ticks_find_bar(). */
-static struct period period_around(const struct making *m, uint64_t ns)
-{
-    const uint64_t bound[] = { m->range.from_ns, m->range.to_ns };
-    struct period p = m->period;
-
-    for (unsigned i = 0; i < 2; i++) {
-        if (bound[i] <= ns)
-            p.from_ns = MAX(p.from_ns, bound[i]);
-        else
-            p.until_ns = MIN(p.until_ns, bound[i]);
-    }
-    return p;
-}
-
-/* Copies of some vectors, which the compiler can keep in registers. */
-struct summed {
-    struct stripe_vector size, size_scale, sequence;
-};
-
-static inline bool is_before(const struct summed *v, const struct scan_row *a,
-                             const struct scan_row *b)
-{
-    return __builtin_expect(a->time_ns != b->time_ns, 1)
-               ? a->time_ns < b->time_ns
-               : stripe_value(&v->sequence, a->row) < stripe_value(&v->sequence, b->row);
-}
-
-__attribute__((always_inline)) static inline struct bar_price
-bar_price_of(const struct folding *f, const struct summed *v, const struct scan_row *row,
-             bool is_quote)
-{
-    struct bar_price p = { .ns = row->time_ns,
-                           .sequence = stripe_value(&v->sequence, row->row),
-                           .source = f->detail.source,
-                           .venue = f->venue };
-
-    (void)price_of(f, row, is_quote, &p.price);
-    return p;
-}
-
-__attribute__((always_inline)) static inline void sum_up(struct sum *s, const struct summed *v,
-                                                         const struct scan_row *row, __int128 price)
-{
-    if (__builtin_expect(!is_before(v, row, s->close), 1))
-        s->close = row;
-    else if (is_before(v, row, s->open))
-        s->open = row;
-    s->high = MAX(s->high, price);
-    s->low = MIN(s->low, price);
-    s->ticks++;
-}
-
-/* Adds the rows from *at on that have the period of the first one, and moves *at past them. */
-__attribute__((always_inline)) static inline int
-add_period(struct folding *f, const struct scan_row **at, const struct scan_row *end, bool is_quote)
-{
-    struct making *m = f->making;
-    const struct summed v = { .size = f->field[TRADE(size)],
-                              .size_scale = f->field[TRADE(size_scale)],
-                              .sequence = f->field[is_quote ? QUOTE(sequence) : TRADE(sequence)] };
-    const struct scan_row *row = (*at)++;
-    const uint64_t ns = row->time_ns;
-    struct decimal_sum volume = { 0, 0 };
-    struct bar *b;
-    __int128 price;
-    int e;
-
-    if (!price_of(f, row, is_quote, &price))
-        return 0;
-    if ((e = ticks_find_bar(m, f->detail.symbol, f->calendar, ns, ns, &b)) <= 0)
-        return e;
-    if (b->currency != f->currency && (e = making_currency(m, b, f->currency)) < 0)
-        return e;
-    const struct period p = period_around(m, ns);
-    struct turnover *const turnover =
-        !is_quote && m->set.has_turnover ? bar_turnover(&m->set, b) : NULL;
-    struct sum s = { row, row, price, price, 0 };
-
-    for (; row < end && row->time_ns - p.from_ns < p.until_ns - p.from_ns; row++) {
-        const uint64_t size = is_quote ? 0 : stripe_value(&v.size, row->row);
-        const unsigned scale = is_quote ? 0 : (unsigned)stripe_value(&v.size_scale, row->row);
-
-        if (!price_of(f, row, is_quote, &price))
+    ret->source = (uint32_t)number;
+    for (unsigned field = 1; field < DETAIL_FIELDS; field++) {
+        if ((s->wish.fields & EVENT_DETAIL_BIT(field)) == 0)
             continue;
-        sum_up(&s, &v, row, price);
-        if (!is_quote)
-            decimal_add(&volume, size, scale);
-        if (turnover != NULL)
-            turnover_add(turnover, price, size, scale);
-    }
-    assert(row >= *at);
-    *at = row;
-    m->result->events += is_quote || !b->is_outside ? s.ticks : 0;
-    b->trades += s.ticks;
-    decimal_join(&b->volume, &volume);
-    bar_add_high_low(b, s.high, s.low);
-    return bar_add_open_close(&m->set, b, bar_price_of(f, &v, s.open, is_quote),
-                              bar_price_of(f, &v, s.close, is_quote));
-}
+        const struct stripe_vector *v =
+            scan_column(s, row->chunk, g->is_of_quotes ? SCAN_QUOTE : SCAN_TRADE, field);
 
-static int add_trades(struct folding *f, const struct scan_row *row, const struct scan_row *end)
-{
-    uint64_t first_ns = UINT64_MAX, last_ns = 0, sequences = 0;
-    struct detail *d = &f->detail;
-    int e = 0;
+        if ((texts & EVENT_DETAIL_BIT(field)) != 0) {
+            const struct wire text = stripe_text(v, row->row);
 
-    if (!ticks_is_ordinary(f->adding, d, f->venue)) {
-        for (; e == 0 && row < end; row++) {
-            for (size_t i = 0; i < sizeof trade_numbers; i++)
-                d->number[trade_numbers[i]] = number(f, trade_numbers[i], row);
-            e = ticks_take_trade(f->adding, d, row->time_ns);
+            ret->text[field] = text.at;
+            ret->number[field] = wire_left(&text);
+        } else {
+            ret->number[field] = stripe_value(v, row->row);
         }
-        return e;
     }
-    for (const struct scan_row *at = row; at < end; at++) {
-        first_ns = MIN(first_ns, at->time_ns);
-        last_ns = MAX(last_ns, at->time_ns);
-        sequences |= number(f, TRADE(sequence), at);
-    }
-    while (e == 0 && row < end)
-        e = add_period(f, &row, end, false);
-    d->number[TRADE(sequence)] = sequences;
-    return e ?: ticks_note(f->adding, d, first_ns, last_ns);
+    return (int)MIN(number, 0);
 }
 
-static int add_quotes(struct folding *f, const struct scan_row *row, const struct scan_row *end)
+static inline int use_symbol(struct merging *g, uint16_t symbol)
 {
-    int e = 0;
+    const struct stripe_symbol *name = &g->scan->stripe->symbol[symbol];
 
-    while (e == 0 && row < end)
-        e = add_period(f, &row, end, true);
-    return e;
+    if (symbol == g->stripe_symbol)
+        return 0;
+    g->stripe_symbol = symbol;
+    return making_symbol(g->making, name->text, name->bytes, &g->detail.symbol);
+}
+
+static int use_texts(struct merging *g, const struct scan_row *row)
+{
+    struct detail *d = &g->detail;
+    const int e = read_detail(g, row, d);
+
+    g->currency = detail_currency(d, g->is_of_quotes ? QUOTE(currency) : TRADE(currency));
+    return e
+               ?: venues_find(g->making, d, g->is_of_quotes ? ticks_quote_venue(d) : TRADE(venue),
+                              &g->venue, &g->calendar);
 }
 
 /* A corrected trade may match although the trade as it was sent does not. */
-static int add_event(struct folding *f, const struct scan_row *row)
+static int add_event(const struct merging *g, const struct scan_row *row)
 {
-    const bool is_changed = amendments_change_row(&f->making->changes, f->scan, row);
     struct event_out event;
     int e;
 
     if ((row->flags & ROW_MATCHES_NOT) != 0)
-        return is_changed
-                   ? scan_event(f->scan, row, &event) ?: ticks_take_event(f->adding, &event, false)
+        return amendments_change_row(&g->making->changes, g->scan, row)
+                   ? scan_event(g->scan, row, &event) ?: ticks_take_event(g->adding, &event, false)
                    : 0;
-    e = scan_event_matches(f->scan, row, &event);
-    return e < 0 ? e : ticks_take_event(f->adding, &event, e == 1);
+    e = scan_event_matches(g->scan, row, &event);
+    return e < 0 ? e : ticks_take_event(g->adding, &event, e == 1);
+}
+
+static int add_rows(struct merging *g, const struct tick_sum *s)
+{
+    struct detail d = { 0 };
+    int e = 0;
+
+    for (const struct scan_row *row = g->scan->row + s->first;
+         e == 0 && row < g->scan->row + s->end; row++) {
+        if (!tick_row_is_simple(&g->making->changes, g->scan, row)) {
+            e = add_event(g, row);
+            continue;
+        }
+        e = use_symbol(g, row->symbol) ?: read_detail(g, row, &d);
+        d.symbol = g->detail.symbol;
+        e = e ?: ticks_take_detail(g->adding, &d, row->time_ns);
+    }
+    return e;
+}
+
+/* Do all rows of the sum have the same bar? Its task has only guessed their calendar. */
+static inline bool has_one_bar(const struct merging *g, const struct tick_sum *s)
+{
+    struct making *m = g->making;
+
+    making_period(m, g->calendar, s->open_ns);
+    return s->close_ns < m->period.until_ns &&
+           (s->open_ns < m->range.from_ns) == (s->close_ns < m->range.from_ns) &&
+           (s->open_ns < m->range.to_ns) == (s->close_ns < m->range.to_ns);
+}
+
+static inline int add_to_bar(const struct merging *g, const struct tick_sum *s, struct bar *b)
+{
+    struct making *m = g->making;
+    const unsigned scale = s->price_scale;
+
+    m->result->events += g->is_of_quotes || !b->is_outside ? s->ticks : 0;
+    b->trades += s->ticks;
+    decimal_add(&b->volume, s->volume, s->size_scale);
+    if (!g->is_of_quotes && m->set.has_turnover)
+        turnover_add(bar_turnover(&m->set, b), s->turnover / 2,
+                     decimal_power(DECIMAL_SCALE_MAX - scale), s->size_scale);
+    bar_add_high_low(b, ticks_price(s->high, scale), ticks_price(s->low, scale));
+    return bar_add_open_close(
+        &m->set, b,
+        (struct bar_price){ ticks_price(s->open, scale), s->open_ns, s->open_sequence,
+                            .source = g->detail.source, .venue = g->venue },
+        (struct bar_price){ ticks_price(s->close, scale), s->close_ns, s->close_sequence,
+                            .source = g->detail.source, .venue = g->venue });
+}
+
+static inline int add_sum(struct merging *g, const struct tick_sum *s)
+{
+    struct making *m = g->making;
+    const struct detail *d = &g->detail;
+    struct bar *b;
+    int e = use_symbol(g, s->symbol);
+
+    if (e == 0 && s->has_new_texts)
+        e = use_texts(g, &g->scan->row[s->first]);
+    if (e < 0)
+        return e;
+    if (!has_one_bar(g, s) ||
+        (!g->is_of_quotes && !ticks_are_ordinary(m, d->symbol, s->open_ns, s->close_ns)))
+        return add_rows(g, s);
+    if (!g->is_of_quotes && (e = ticks_note(g->adding, d, s->open_ns, s->close_ns,
+                                            s->has_conditions, s->has_sequence)) < 0)
+        return e;
+    if ((e = ticks_find_bar(m, d->symbol, g->calendar, s->open_ns, s->open_ns, &b)) <= 0)
+        return e;
+    if (b->currency != g->currency && (e = making_currency(m, b, g->currency)) < 0)
+        return e;
+    return add_to_bar(g, s, b);
 }
 
 static int add_scan(void *arg, struct scan *s)
 {
-    struct folding *f = arg;
+    const struct tick_sum *sum = (const struct tick_sum *)s->made.data;
+    struct merging *g = arg;
     int e = 0;
 
-    f->scan = s;
-    f->chunk = STRIPE_CHUNKS_MAX;
-    for (const struct scan_row *row = s->row, *const end = row + s->rows, *next;
-         e == 0 && row < end; row = next) {
-        next = row + 1;
-        if (!is_simple(f, row)) {
-            e = add_event(f, row);
-            continue;
-        }
-        if (row->chunk != f->chunk)
-            use_chunk(f, row->chunk);
-        while (next < end && is_alike(f, row, next))
-            next++;
-        e = begin_stretch(f, row) ?: (f->is_of_quotes ? add_quotes : add_trades)(f, row, next);
-    }
+    g->scan = s;
+    g->stripe_symbol = UINT32_MAX;
+    for (size_t i = 0; e == 0 && i < s->made.bytes / sizeof *sum; i++)
+        e = sum[i].ticks > 0 ? add_sum(g, &sum[i]) : add_rows(g, &sum[i]);
     return e;
+}
+
+/* The fields of the detail that the bars need. Venues matter to quotes only by their calendars. */
+static uint32_t fields_of(const struct making *m)
+{
+    const sluice_v1_QueryRequest_Price price = m->request->bar_price;
+
+    if (price == sluice_v1_QueryRequest_Price_TRADED)
+        return TRADE_TEXTS | TRADE_NUMBERS;
+    return (m->calendars != NULL && m->calendar == NULL ? QUOTE_TEXTS : QUOTE_BIT(currency)) |
+           QUOTE_BIT(price_scale) | QUOTE_BIT(sequence) |
+           (price != sluice_v1_QueryRequest_Price_ASK ? QUOTE_BIT(bid_price) | QUOTE_BIT(bid_size)
+                                                      : 0) |
+           (price != sluice_v1_QueryRequest_Price_BID ? QUOTE_BIT(ask_price) | QUOTE_BIT(ask_size)
+                                                      : 0);
 }
 
 int tick_rows_add(struct adding *a, struct making *m, const struct part_list *stripes,
                   uint64_t from_ns, uint64_t to_ns)
 {
-    const bool is_of_quotes = m->query.type[0] == sluice_v1_EventType_QUOTE;
-    struct folding f = { a, m, .is_of_quotes = is_of_quotes,
-                         .text_field = is_of_quotes ? quote_texts : trade_texts };
-    struct scan_wish w = { m->run.query,
-                           from_ns,
-                           to_ns,
-                           EVENT_TOP_BIT(sluice_v1_Event_source_tag),
-                           SCAN_BY_SYMBOL,
-                           m->changes.n > 0 ? ROW_HAS_TRADE_ID : 0,
-                           .needs_places = m->changes.n > 0 };
+    static const struct conditions no_table;
+    const bool is_of_quotes = m->request->bar_price != sluice_v1_QueryRequest_Price_TRADED;
+    const bool has_rules = m->asks_conditions || m->request->bar_conditions[0] != '\0';
+    struct tick_rules rules = {
+        .price = m->request->bar_price,
+        .periods = m->periods,
+        .calendar = making_calendar(m, 0),
+        .conditions = has_rules ? &m->conditions : &no_table,
+        .changes = &m->changes,
+        .texts = is_of_quotes ? QUOTE_TEXTS : TRADE_BIT(venue) | TRADE_BIT(currency),
+        .has_turnover = m->set.has_turnover,
+    };
+    const struct scan_wish w = { .query = m->run.query,
+                                 .from_ns = from_ns,
+                                 .to_ns = to_ns,
+                                 .fields = EVENT_TOP_BIT(sluice_v1_Event_source_tag) | fields_of(m),
+                                 .order = SCAN_BY_SYMBOL,
+                                 .keeps_unmatched = m->changes.n > 0 ? ROW_HAS_TRADE_ID : 0,
+                                 .needs_places = m->changes.n > 0,
+                                 .then = tick_sums_make,
+                                 .then_arg = &rules };
 
-    for (unsigned i = 0; i < TEXTS; i++)
-        w.fields |= EVENT_DETAIL_BIT(f.text_field[i]);
-    for (size_t i = 0; i < (is_of_quotes ? sizeof quote_numbers : sizeof trade_numbers); i++)
-        w.fields |= EVENT_DETAIL_BIT((is_of_quotes ? quote_numbers : trade_numbers)[i]);
-    if (m->request->bar_price == sluice_v1_QueryRequest_Price_BID)
-        w.fields &= ~(EVENT_DETAIL_BIT(QUOTE(ask_price)) | EVENT_DETAIL_BIT(QUOTE(ask_size)));
-    if (m->request->bar_price == sluice_v1_QueryRequest_Price_ASK)
-        w.fields &= ~(EVENT_DETAIL_BIT(QUOTE(bid_price)) | EVENT_DETAIL_BIT(QUOTE(bid_size)));
-    return scans_visit(&m->run, stripes, &w, add_scan, &f);
+    return scans_visit(&m->run, stripes, &w, add_scan,
+                       &(struct merging){ a, m, .is_of_quotes = is_of_quotes });
 }

@@ -1,6 +1,6 @@
 /*
  * ticks.c - adds trades or quotes to their bars. It joins the one-minute bars of the indexes where
- * these answer the query. Everywhere else it scans stripes (tick_rows.c), or reads single events.
+ * these answer the query. Everywhere else it scans stripes (tick_rows.c).
  *
  * If the first pass finds rivals or neighbours, a second one leaves out their contested minutes.
  * The trades of those are then read in the order of time, and compared (twins.h).
@@ -16,26 +16,23 @@
 #include "query/bars/row_kinds.h"
 #include "query/bars/ticks.h"
 #include "query/bars/twins.h"
-#include "query/engine/stripes.h"
+#include "query/engine/scans.h"
 
 #define CONDITIONAL (SALE_FIRST | SALE_SAME_VENUE | SALE_OFFICIAL_OPEN | SALE_OFFICIAL_CLOSE)
 /* A summary of a release before 0.9 lacks the traits. For so many events, a query reads local packs
  * instead, which takes about a second. */
 #define RECHECKED_EVENTS_MAX 2000000u
-/* Reading so many bytes of an index's bars takes about as long as scanning a trade. */
-#define BAR_BYTES_PER_TRADE 3u
-/* Scanning so many minutes takes about as long as reading one from the log, symbol by symbol. */
-#define SCANNED_MINUTES_MAX 100u
+/* A scan sums up a trade in the time that reading so many bytes of an index's bars takes. */
+#define BAR_BYTES_PER_TRADE 2u
 
 struct adding {
     struct making *making;
     bool minutes_suffice; /* as far as the options go */
     bool has_sequences;   /* one of the trades or indexes so far */
-    struct opened *part;
-    uint64_t from_ns, to_ns; /* in that part */
-    bool by_minutes;
-    struct unpacked *patch; /* for the minutes of that part, or NULL */
-    bool has_traits;        /* that part's index has them, and `kinds` is open */
+    const struct opened *part;
+    uint64_t from_ns, to_ns; /* whole minutes of that part */
+    struct unpacked *patch;  /* for the minutes of that part, or NULL */
+    bool has_traits;         /* that part's index has them, and `kinds` is open */
     struct row_kinds kinds;
     uint64_t first_ns, last_ns; /* of the trades that the current row's minutes have added */
     uint64_t rechecked;         /* events */
@@ -135,27 +132,18 @@ static int compare_trade(struct adding *a, const struct detail *d, const struct 
                       m->period.is_open ? m->period.time_ns : m->period.from_ns);
 }
 
-int ticks_note(struct adding *a, const struct detail *d, uint64_t first_ns, uint64_t last_ns)
+int ticks_note(struct adding *a, const struct detail *d, uint64_t first_ns, uint64_t last_ns,
+               bool has_conditions, bool has_sequence)
 {
     const uint8_t venue = traits_venue(d->text[sluice_v1_Trade_venue_tag],
                                        detail_bytes(d, sluice_v1_Trade_venue_tag));
     struct name_facts *source = &a->making->facts[d->source];
 
     source->has_trades = true;
-    source->has_conditions |= detail_bytes(d, sluice_v1_Trade_conditions_tag) > 0;
-    a->has_sequences |= d->number[sluice_v1_Trade_sequence_tag] != 0;
+    source->has_conditions |= has_conditions;
+    a->has_sequences |= has_sequence;
     return a->has_contested ? 0
                             : feeds_note(a->making, d->symbol, d->source, venue, first_ns, last_ns);
-}
-
-bool ticks_is_ordinary(const struct adding *a, const struct detail *d, uint32_t venue)
-{
-    const struct making *m = a->making;
-    const unsigned rule = conditions_rule(&m->conditions, d->text[sluice_v1_Trade_conditions_tag],
-                                          detail_bytes(d, sluice_v1_Trade_conditions_tag));
-
-    return rule_here(m, rule, venue) == 0 && m->cover.n == 0 &&
-           !bar_cover_meets(&m->feeds.contested, d->symbol, 0, UINT64_MAX - 1);
 }
 
 /* t is NULL for a cancelled trade, whose twin must not count either. */
@@ -170,18 +158,12 @@ static int take_trade(struct adding *a, const struct detail *d, const struct tra
         return MIN(e, 0);
     if (t != NULL && (t->rule & SALE_UNDECIDED) != 0 && (e = decide_conditions(m, d, ns)) < 0)
         return e;
-    if ((e = ticks_note(a, d, ns, ns)) < 0)
+    if ((e = ticks_note(a, d, ns, ns, detail_bytes(d, TRADE(conditions)) > 0,
+                        d->number[TRADE(sequence)] != 0)) < 0)
         return e;
     if (a->twins != NULL && (e = compare_trade(a, d, t, ns)) <= 0)
         return e;
     return t != NULL ? add_trade(m, d, t, ns) : 0;
-}
-
-int ticks_take_trade(struct adding *a, const struct detail *d, uint64_t ns)
-{
-    struct trade t;
-
-    return making_trade(a->making, d, &t) ? take_trade(a, d, &t, ns) : 0;
 }
 
 static int on_trade(void *arg, const struct event_out *event, bool matches)
@@ -211,35 +193,25 @@ static int on_trade(void *arg, const struct event_out *event, bool matches)
                       event->time_ns);
 }
 
-/* False if it has none. */
-static bool quote_price(const struct detail *d, sluice_v1_QueryRequest_Price which, __int128 *ret)
+static int add_quote(struct making *m, const struct detail *d, uint64_t ns)
 {
     const uint64_t *n = d->number;
-    const struct tick_quote q = { n[sluice_v1_Quote_bid_price_tag], n[sluice_v1_Quote_bid_size_tag],
-                                  n[sluice_v1_Quote_ask_price_tag], n[sluice_v1_Quote_ask_size_tag],
-                                  (uint32_t)n[sluice_v1_Quote_price_scale_tag] };
-
-    return q.scale <= DECIMAL_SCALE_MAX && ticks_quote_price(&q, which, ret);
-}
-
-static int on_quote(void *arg, const struct event_out *event, bool matches)
-{
-    struct making *m = ((struct adding *)arg)->making;
-    struct bar_price p = { .ns = event->time_ns };
+    const struct tick_quote q = { n[QUOTE(bid_price)], n[QUOTE(bid_size)], n[QUOTE(ask_price)],
+                                  n[QUOTE(ask_size)] };
+    const uint32_t scale = (uint32_t)n[QUOTE(price_scale)];
+    struct bar_price p = { .ns = ns, .sequence = n[QUOTE(sequence)], .source = d->source };
     const struct calendar *c;
-    struct detail d;
     struct bar *b;
-    int e = matches ? making_detail(m, event, sluice_v1_Event_quote_tag, &d) : 0;
+    int e;
 
-    if (e <= 0 || !quote_price(&d, m->request->bar_price, &p.price))
-        return MIN(e, 0);
-    p.source = d.source;
-    p.sequence = d.number[sluice_v1_Quote_sequence_tag];
-    e = venues_find(m, &d, ticks_quote_venue(&d), &p.venue, &c);
-    e = e ?: ticks_find_bar(m, d.symbol, c, p.ns, p.ns, &b);
+    if (scale > DECIMAL_SCALE_MAX || !ticks_quote_halves(&q, m->request->bar_price, &p.price))
+        return 0;
+    p.price = ticks_price(p.price, scale);
+    e = venues_find(m, d, ticks_quote_venue(d), &p.venue, &c);
+    e = e ?: ticks_find_bar(m, d->symbol, c, ns, ns, &b);
     if (e <= 0)
         return e;
-    if ((e = making_currency(m, b, detail_currency(&d, sluice_v1_Quote_currency_tag))) < 0)
+    if ((e = making_currency(m, b, detail_currency(d, QUOTE(currency)))) < 0)
         return e;
     m->result->events++;
     b->trades++;
@@ -247,17 +219,25 @@ static int on_quote(void *arg, const struct event_out *event, bool matches)
     return bar_add_open_close(&m->set, b, p, p);
 }
 
-int ticks_take_event(void *adding, const struct event_out *event, bool matches)
+int ticks_take_detail(struct adding *a, const struct detail *d, uint64_t ns)
 {
-    const struct making *m = ((const struct adding *)adding)->making;
+    struct trade t;
 
-    return (m->query.type[0] == sluice_v1_EventType_QUOTE ? on_quote : on_trade)(adding, event,
-                                                                                 matches);
+    if (a->making->query.type[0] == sluice_v1_EventType_QUOTE)
+        return add_quote(a->making, d, ns);
+    return making_trade(a->making, d, &t) ? take_trade(a, d, &t, ns) : 0;
 }
 
-static int read_ticks(struct adding *a, uint32_t row, uint64_t from_ns, uint64_t to_ns)
+int ticks_take_event(void *adding, const struct event_out *event, bool matches)
 {
-    return making_read(a->making, a->part, row, from_ns, to_ns, ticks_take_event, a);
+    struct making *m = ((struct adding *)adding)->making;
+    struct detail d;
+
+    if (m->query.type[0] != sluice_v1_EventType_QUOTE)
+        return on_trade(adding, event, matches);
+    const int e = matches ? making_detail(m, event, sluice_v1_Event_quote_tag, &d) : 0;
+
+    return e == 1 ? add_quote(m, &d, event->time_ns) : e;
 }
 
 static int add_stripes(void *arg, const struct part_list *stripes, uint64_t from_ns, uint64_t to_ns)
@@ -267,44 +247,18 @@ static int add_stripes(void *arg, const struct part_list *stripes, uint64_t from
 
 /* --- the bars of indexes ---------------------------------------------------------------------- */
 
-static int by_minute(const void *a, const void *b)
-{
-    const struct stale_minute *x = a, *y = b;
-
-    return COMPARE(x->minute, y->minute) ?: COMPARE(x->symbol, y->symbol);
-}
-
-/* The first stale minute that is not below this one, or one after all others. */
-static struct stale_minute next_stale(const struct making *m, struct stale_minute from)
-{
-    uint32_t low = 0, high = m->stales;
-
-    while (low < high) {
-        const uint32_t middle = low + (high - low) / 2;
-
-        if (by_minute(&m->stale[middle], &from) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low < m->stales ? m->stale[low] : (struct stale_minute){ UINT64_MAX, 0 };
-}
-
-static int add_minute(struct adding *a, uint32_t row, uint32_t symbol, const struct index_bar *more)
+static int add_minute(struct adding *a, uint32_t symbol, const struct index_bar *more)
 {
     struct making *m = a->making;
-    const struct stale_minute here = { more->minute, symbol }, stale = next_stale(m, here);
     const uint64_t ns = more->minute * INDEX_MINUTE_NS;
     struct bar *b;
     int e;
 
-    if (by_minute(&stale, &here) == 0) /* a sound summary has no such minute */
-        return part_has_frames(a->part->part) ? -EILSEQ
-                                              : read_ticks(a, row, ns, ns + INDEX_MINUTE_NS);
     if (more->trades == 0) /* a patch has removed them */
         return 0;
-    if (bar_cover_meets(&m->feeds.contested, symbol, ns, ns) ||
-        stored_covers(m, symbol, STORED_ANY_VENUE, ns))
+    if (!ticks_are_ordinary(m, symbol, ns, ns) &&
+        (bar_cover_meets(&m->feeds.contested, symbol, ns, ns) ||
+         stored_covers(m, symbol, STORED_ANY_VENUE, ns)))
         return 0;
     e = ticks_find_bar(m, symbol, m->calendar, more->first_ns, more->first_ns, &b);
     if (e <= 0)
@@ -327,171 +281,146 @@ static int add_minute(struct adding *a, uint32_t row, uint32_t symbol, const str
 static int add_row(void *arg, uint32_t row)
 {
     struct adding *a = arg;
-    const struct opened *o = a->part;
-    const uint64_t first =
-        o->part->time_min >= a->from_ns ? 0 : (a->from_ns + INDEX_MINUTE_NS - 1) / INDEX_MINUTE_NS;
-    const uint64_t end = o->part->time_max < a->to_ns ? UINT64_MAX : a->to_ns / INDEX_MINUTE_NS;
+    const struct index *x = a->part->index;
     struct index_symbol name;
     const struct index_bar *bar;
     struct patch_cursor patch;
     struct index_list l;
-    int64_t symbol;
-    int e;
+    uint32_t symbol = 0;
+    int e = index_get_symbol(x, row, &name)
+                ?: making_symbol(a->making, name.name, name.name_bytes, &symbol);
 
-    if (!a->by_minutes || first >= end)
-        return read_ticks(a, row, a->from_ns, a->to_ns);
-    e = index_get_symbol(o->index, row, &name);
-    symbol = e ?: names_get(&a->making->symbols, 0, name.name, name.name_bytes);
-    if (symbol < 0)
-        return (int)symbol;
+    if (e < 0)
+        return e;
     patch = patch_cursor_of(a->patch, &name);
-    if (first > 0)
-        e = read_ticks(a, row, a->from_ns, first * INDEX_MINUTE_NS);
-    if (e == 0 && a->has_traits)
-        e = row_kinds_read(&a->kinds, row);
+    e = a->has_traits ? row_kinds_read(&a->kinds, row) : 0;
     a->first_ns = UINT64_MAX;
     a->last_ns = 0;
-    e = e ?: index_bars_open(&l, o->index, row);
-    while (e == 0 && (e = index_bars_next(&l, &bar)) == 1) {
-        e = bar->minute >= first && bar->minute < end
-                ? add_minute(a, row, (uint32_t)symbol, patch_apply(&patch, bar))
-                : 0;
-        if (bar->minute >= end)
-            break;
-    }
-    if (e == 0 && a->has_traits && !a->has_contested)
-        e = row_kinds_note(&a->kinds, (uint32_t)symbol, a->first_ns, a->last_ns);
-    if (e == 0 && end != UINT64_MAX)
-        e = read_ticks(a, row, end * INDEX_MINUTE_NS, a->to_ns);
-    return e;
-}
-
-/* Gets a->patch for a part whose bars include unwanted trades. Only parts with withdrawals get
- * one. */
-static int find_patch(struct adding *a, const struct opened *o, struct whole_minutes minutes)
-{
-    if (minutes.from_ns >= minutes.to_ns || !opened_wants_any(o) ||
-        !withdrawn_meets(query_withdrawn(&a->making->query), o->part->first, o->part->next - 1))
-        return 0;
-    return patch_get(a->making, o, minutes, &a->patch);
+    e = e ?: index_bars_open(&l, x, row);
+    while (e == 0 && (e = index_bars_next(&l, &bar)) == 1 && bar->first_ns < a->to_ns)
+        e = bar->first_ns >= a->from_ns ? add_minute(a, symbol, patch_apply(&patch, bar)) : 0;
+    if (e >= 0 && a->has_traits && !a->has_contested)
+        e = row_kinds_note(&a->kinds, symbol, a->first_ns, a->last_ns);
+    return MIN(e, 0);
 }
 
 /* Says whether the index's bars hide nothing that the query has to check. An old summary has to
  * do without the checks, unless the setting has a table of conditions. */
-static int check_traits(struct adding *a, const struct opened *o, uint64_t from_ns, uint64_t to_ns,
-                        bool *ret)
+static int check_traits(struct adding *a, const struct opened *o, bool *ret)
 {
+    struct making *m = a->making;
+
     a->has_traits = index_has_traits(o->index);
     if (a->has_traits)
-        return row_kinds_open(&a->kinds, a->making, o, from_ns, to_ns)
+        return row_kinds_open(&a->kinds, m, o, m->query.from_ns, m->query.to_ns)
                    ?: row_kinds_suffice(&a->kinds, ret);
     *ret = part_has_frames(o->part);
-    const int e = *ret && opened_wants_any(o) ? making_conditions(a->making) : 0;
+    if (o->part->segment.tier == SEALED_PACKED &&
+        a->rechecked + o->part->events <= RECHECKED_EVENTS_MAX) {
+        a->rechecked += o->part->events;
+        *ret = false;
+    }
+    const int e = *ret ? making_conditions(m) : 0;
 
     return MIN(e, 0);
 }
 
-/* The bars of an index do not distinguish sources, and before version 5 they ignore `sequence`.
- * They also lack the trades in its kinds of amendments. Whether a summary has any cannot be learnt
- * from its frames, whose kinds are made anew; these were read for the amendments anyway. */
-static int may_use_minutes(struct adding *a, const struct opened *o, uint64_t from_ns,
-                           uint64_t to_ns, bool *ret)
+/* Is it quicker to scan so many trades of the part than to read its bars? A scan decodes whole
+ * chunks, so it gains little if the request names some of the symbols. It is never chosen where it
+ * would download, or count against the query's limit. */
+static bool has_sparse_minutes(const struct making *m, const struct opened *o, uint64_t trades)
 {
-    struct unpacked *previous = a->patch; /* held, as a summary is asked twice */
-    bool needs_patch = o->divided != NULL;
-    struct index_kind kind;
-    int e = 0;
-
-    *ret = a->minutes_suffice && opened_is_whole(o, &a->making->query) &&
-           (part_has_frames(o->part) || o->index->header.version >= 5);
-    for (uint32_t i = 0; *ret && i < o->index->header.kinds; i++) {
-        e = index_get_kind(o->index, i, &kind);
-        *ret = e == 0;
-        if (e < 0 || kind.type != sluice_v1_EventType_TRADE)
-            continue;
-        if ((kind.flags & KIND_AMENDS) != 0) {
-            *ret = !a->making->has_hidden_trades && !part_has_frames(o->part);
-            continue;
-        }
-        needs_patch |= !opened_wants(o, i);
-        a->has_sequences |= (kind.flags & KIND_SEQUENCED) != 0;
-    }
-    if (*ret)
-        e = check_traits(a, o, from_ns, to_ns, ret);
-    a->patch = NULL;
-    if (e == 0 && *ret && needs_patch) {
-        e = find_patch(a, o, visible_minutes(o->part, from_ns, to_ns));
-        *ret = a->patch != NULL;
-    }
-    unpacked_put(previous);
-    return e;
-}
-
-/* Is it quicker to scan the part's trades than to read its bars? Not for a few symbols, whose bars
- * are all in one place. */
-static bool has_sparse_minutes(const struct adding *a, const struct opened *o)
-{
-    const struct query *q = &a->making->query;
     const struct index *x = o->index;
     const uint64_t bytes = x->totals != NULL ? 2 * x->totals_bytes
                                              : x->header.section[SECTION_BARS].pages * INDEX_ROOM;
-    struct index_kind kind;
-    uint64_t trades = 0;
+    const uint64_t all = MAX(x->header.symbols, 1);
+    const uint64_t named = m->names_symbols ? MIN(m->query.symbols, all) : all;
 
-    if ((q->symbols > 0 && !query_has_watch_list(q)) || q->events_read_max > 0 ||
-        o->part->segment.tier >= SEALED_COLD)
-        return false;
-    for (uint32_t i = 0; i < x->header.kinds; i++)
-        trades += opened_wants(o, i) && index_get_kind(x, i, &kind) == 0 ? kind.events : 0;
-    return trades < bytes / BAR_BYTES_PER_TRADE;
+    return (named > QUERY_NAMES_MAX || !m->names_symbols) && m->query.events_read_max == 0 &&
+           o->part->segment.tier < SEALED_COLD &&
+           trades < bytes / BAR_BYTES_PER_TRADE * named / all;
 }
 
-static int summary_suffices(void *arg, const struct opened *o, bool *ret)
+/* The bars of an index do not distinguish sources, and before version 5 they ignore `sequence`.
+ * They also lack the trades in its kinds of amendments, of which a summary may have some. */
+static int minutes_suffice(void *arg, const struct opened *o, bool *ret)
 {
     struct adding *a = arg;
-    const struct stale_minute first = { o->part->time_min / INDEX_MINUTE_NS, 0 };
+    struct making *m = a->making;
+    const struct part *part = o->part;
+    bool needs_patch = o->divided != NULL;
+    uint64_t trades = 0;
+    struct index_kind kind;
+    int e = 0;
 
-    *ret = false;
-    if (next_stale(a->making, first).minute <= o->part->time_max / INDEX_MINUTE_NS)
+    *ret = !opened_wants_any(o);
+    if (*ret || !a->minutes_suffice || (!part_has_frames(part) && o->index->header.version < 5) ||
+        bar_cover_meets(&m->stale, 0, part->time_min, part->time_max))
         return 0;
-    if (o->part->segment.tier == SEALED_PACKED && !index_has_traits(o->index) &&
-        opened_wants_any(o) && a->rechecked + o->part->events <= RECHECKED_EVENTS_MAX) {
-        a->rechecked += o->part->events;
-        return 0;
+    for (uint32_t i = 0; i < o->index->header.kinds; i++) {
+        if ((e = index_get_kind(o->index, i, &kind)) < 0)
+            return e;
+        if (kind.type != sluice_v1_EventType_TRADE)
+            continue;
+        if ((kind.flags & KIND_AMENDS) != 0) {
+            if (m->has_hidden_trades || part_has_frames(part))
+                return 0;
+            continue;
+        }
+        needs_patch |= !opened_wants(o, i);
+        trades += kind.events;
+        a->has_sequences |= (kind.flags & KIND_SEQUENCED) != 0;
     }
-    return may_use_minutes(a, o, a->making->query.from_ns, a->making->query.to_ns, ret);
+    if (index_has_traits(o->index) && has_sparse_minutes(m, o, trades))
+        return 0;
+    unpacked_put(a->patch);
+    a->patch = NULL;
+    if ((e = check_traits(a, o, ret)) < 0 || !*ret || !needs_patch)
+        return e;
+    /* Only a part with withdrawals gets a patch. */
+    if (withdrawn_meets(query_withdrawn(&m->query), part->first, part->next - 1))
+        e = patch_get(m, o, &a->patch);
+    *ret = a->patch != NULL;
+    return e;
 }
 
-/* Would the parts of minutes at the range's ends, which are read from the log, be much of it? */
-static bool is_within_minutes(const struct part *part, uint64_t from_ns, uint64_t to_ns)
+static int add_minutes(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
 {
-    const bool is_cut = (from_ns > part->time_min && from_ns % INDEX_MINUTE_NS != 0) ||
-                        (to_ns <= part->time_max && to_ns % INDEX_MINUTE_NS != 0);
+    struct adding *a = arg;
 
-    return is_cut && MIN(to_ns, part->time_max) - MAX(from_ns, part->time_min) <
-                         SCANNED_MINUTES_MAX * INDEX_MINUTE_NS;
+    a->part = o;
+    a->from_ns = from_ns;
+    a->to_ns = to_ns;
+    return opened_wants_any(o) ? making_rows(a->making, o, add_row, a) : 0;
+}
+
+static int scan_part(struct adding *a, struct part *part, uint64_t from_ns, uint64_t to_ns)
+{
+    struct part_list stripes = { 0 };
+    const int e = from_ns >= to_ns ? 0
+                                   : stripes_list(&a->making->run, part, &stripes)
+                                         ?: add_stripes(a, &stripes, from_ns, to_ns);
+
+    parts_put(&stripes);
+    return e;
 }
 
 static int add_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
 {
     struct adding *a = arg;
-    struct part_list stripes = { 0 };
-    int e;
+    const struct whole_minutes w = visible_minutes(o->part, from_ns, to_ns);
+    bool suffice = false;
+    int e = 0;
 
-    if (!opened_wants_any(o))
-        return 0;
-    a->part = o;
-    a->from_ns = from_ns;
-    a->to_ns = to_ns;
-    e = may_use_minutes(a, o, from_ns, to_ns, &a->by_minutes);
-    if (e == 0 &&
-        (!a->by_minutes || has_sparse_minutes(a, o) || is_within_minutes(o->part, from_ns, to_ns)))
-        e = stripes_list(&a->making->run, o->part, &stripes);
-    if (e == 0)
-        e = stripes.n > 0 ? add_stripes(a, &stripes, from_ns, to_ns)
-                          : making_rows(a->making, o, add_row, a);
-    parts_put(&stripes);
-    return e;
+    if (part_has_frames(o->part) || !opened_wants_any(o))
+        return add_minutes(a, o, from_ns, to_ns);
+    if (opened_is_whole(o, &a->making->query) && w.from_ns < w.to_ns)
+        e = minutes_suffice(a, o, &suffice);
+    if (e != 0 || !suffice)
+        return e ?: scan_part(a, o->part, from_ns, to_ns);
+    return add_minutes(a, o, w.from_ns, w.to_ns)
+               ?: scan_part(a, o->part, from_ns, w.from_ns)
+               ?: scan_part(a, o->part, w.to_ns, to_ns);
 }
 
 static int add_all(struct making *m, void *arg)
@@ -501,10 +430,9 @@ static int add_all(struct making *m, void *arg)
     bar_set_clear(&m->set);
     a->rechecked = 0;
     m->result->events = 0;
-    if (m->stales > 0)
-        qsort(m->stale, m->stales, sizeof *m->stale, by_minute);
+    bar_cover_merge(&m->stale);
     return run_aggregate(&m->run,
-                         &(struct aggregate){ add_part, summary_suffices, arg, add_stripes });
+                         &(struct aggregate){ add_part, minutes_suffice, arg, add_stripes });
 }
 
 /* --- contested minutes ------------------------------------------------------------------------ */
@@ -569,7 +497,7 @@ static int add_again(struct adding *a)
 
 int ticks_add(struct making *m)
 {
-    const uint32_t stales = m->stales;
+    bool has_ties = false;
     struct adding a = {
         .making = m,
         .minutes_suffice = m->query.type[0] == sluice_v1_EventType_TRADE &&
@@ -589,12 +517,13 @@ int ticks_add(struct making *m)
     for (uint32_t i = 0; e == 0 && a.has_sequences && i < m->set.n; i++) {
         const struct bar *b = &m->set.at[i];
 
+        has_ties |= (b->open_is_tied || b->close_is_tied) && b->high != b->low;
         if (b->open_is_tied && b->high != b->low)
             e = making_stale(m, b->symbol, b->open.ns);
         if (e == 0 && b->close_is_tied && b->high != b->low)
             e = making_stale(m, b->symbol, b->close.ns);
     }
-    if (e == 0 && m->stales > stales)
+    if (e == 0 && has_ties)
         e = add_again(&a);
     row_kinds_fini(&a.kinds);
     unpacked_put(a.patch);

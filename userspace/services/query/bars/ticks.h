@@ -8,6 +8,14 @@
 #include "base/protobuf/wire.h"
 #include "query/bars/making.h"
 
+#define TRADE(field)     sluice_v1_Trade_##field##_tag
+#define QUOTE(field)     sluice_v1_Quote_##field##_tag
+#define TRADE_BIT(field) EVENT_DETAIL_BIT(TRADE(field))
+#define QUOTE_BIT(field) EVENT_DETAIL_BIT(QUOTE(field))
+#define TRADE_NUMBERS                                                                              \
+    (TRADE_BIT(price) | TRADE_BIT(price_scale) | TRADE_BIT(size) | TRADE_BIT(size_scale) |         \
+     TRADE_BIT(sequence))
+
 struct adding;
 
 /* Finds the bar of an event that counts at counts_ns. Returns 1, 0 if it has none, or an error. */
@@ -30,31 +38,37 @@ static inline int ticks_find_bar(struct making *m, uint32_t symbol, const struct
 /* The bid and the ask of a quote, as on the wire. */
 struct tick_quote {
     uint64_t bid_price, bid_size, ask_price, ask_size;
-    uint32_t scale;
 };
 
-/* False if the quote lacks a side that the price needs. */
-static inline bool ticks_quote_price(const struct tick_quote *q, sluice_v1_QueryRequest_Price which,
-                                     __int128 *ret)
+/* Twice the quote's price, in its scale. False if the quote lacks a side that the price needs. */
+static inline bool ticks_quote_halves(const struct tick_quote *q,
+                                      sluice_v1_QueryRequest_Price which, __int128 *ret)
 {
     const bool has_bid = q->bid_price || q->bid_size, has_ask = q->ask_price || q->ask_size;
-    const __int128 bid = decimal_of(wire_unzigzag(q->bid_price), q->scale);
-    const __int128 ask = decimal_of(wire_unzigzag(q->ask_price), q->scale);
+    const __int128 bid = wire_unzigzag(q->bid_price), ask = wire_unzigzag(q->ask_price);
 
     switch (which) {
     case sluice_v1_QueryRequest_Price_BID:
-        *ret = bid;
+        *ret = 2 * bid;
         return has_bid;
     case sluice_v1_QueryRequest_Price_ASK:
-        *ret = ask;
+        *ret = 2 * ask;
         return has_ask;
-    case sluice_v1_QueryRequest_Price_MID: /* rounded half to even */
-        *ret = ((bid + ask) >> 1) + (((bid + ask) & 3) == 3);
+    case sluice_v1_QueryRequest_Price_MID:
+        *ret = bid + ask;
         return has_bid && has_ask;
     default:
-        *ret = ask - bid;
+        *ret = 2 * (ask - bid);
         return has_bid && has_ask;
     }
+}
+
+/* So many halves of 10^-scale, in 10^-18 and rounded half to even. */
+static inline __int128 ticks_price(__int128 halves, unsigned scale)
+{
+    return scale < DECIMAL_SCALE_MAX
+               ? halves * (int64_t)(decimal_power(DECIMAL_SCALE_MAX - scale) / 2)
+               : (halves >> 1) + ((halves & 3) == 3);
 }
 
 /* The field with the venue whose calendar a quote has. */
@@ -66,11 +80,20 @@ static inline uint32_t ticks_quote_venue(const struct detail *d)
 
 /* Each adds one trade or quote. A trade's detail has not been cancelled or corrected. */
 int ticks_take_event(void *adding, const struct event_out *event, bool matches);
-int ticks_take_trade(struct adding *a, const struct detail *d, uint64_t ns);
-/* Does this trade, and any other with its texts, count in full and without a look at its time? */
-bool ticks_is_ordinary(const struct adding *a, const struct detail *d, uint32_t venue);
-/* Notes ordinary trades of these times, which the caller has added to their bars. */
-int ticks_note(struct adding *a, const struct detail *d, uint64_t first_ns, uint64_t last_ns);
+int ticks_take_detail(struct adding *a, const struct detail *d, uint64_t ns);
+/* Notes trades of these times, which the caller adds to their bars. */
+int ticks_note(struct adding *a, const struct detail *d, uint64_t first_ns, uint64_t last_ns,
+               bool has_conditions, bool has_sequence);
+
+/* Do a symbol's trades of these times count, whatever stored bars and other sources have? */
+static inline bool ticks_are_ordinary(const struct making *m, uint32_t symbol, uint64_t first_ns,
+                                      uint64_t last_ns)
+{
+    const struct bar_cover *contested = &m->feeds.contested;
+
+    return m->cover.n == 0 &&
+           (contested->n == 0 || !bar_cover_meets(contested, symbol, first_ns, last_ns));
+}
 
 /* tick_rows.c */
 int tick_rows_add(struct adding *a, struct making *m, const struct part_list *stripes,
