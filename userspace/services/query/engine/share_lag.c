@@ -10,7 +10,7 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
-#include "query/engine/frames.h"
+#include "query/engine/scans.h"
 
 #define NOTES_MAX 32u /* of one part */
 
@@ -23,6 +23,15 @@ struct tally {
 };
 
 static int count_list(const struct backlog *b, const struct part_list *list, struct share_lags *l);
+
+static uint64_t earliest(const struct share_lags *l)
+{
+    uint64_t index = UINT64_MAX;
+
+    for (uint32_t k = 0; k < l->shares; k++)
+        index = MIN(index, l->at[k].index);
+    return index;
+}
 
 static bool is_inside(const struct part *part, const struct ingestion_id *at)
 {
@@ -47,9 +56,8 @@ static uint64_t key_of(const struct part *part, const struct share_lags *l)
     return key;
 }
 
-/* Gives the share of each symbol's row, and counts all events of each share. */
-static int read_symbols(const struct index *x, uint32_t shares, uint8_t *ret_share_of_row,
-                        struct tally *t)
+/* Counts all events of each share. */
+static int read_symbols(const struct index *x, uint32_t shares, struct tally *t)
 {
     struct index_cache cache = { .number = 0 };
     struct index_symbol symbol;
@@ -59,8 +67,7 @@ static int read_symbols(const struct index *x, uint32_t shares, uint8_t *ret_sha
 
         if (e < 0)
             return e;
-        ret_share_of_row[row] = (uint8_t)(hash_symbol(symbol.name, symbol.name_bytes) % shares);
-        t->of[ret_share_of_row[row]].events += symbol.events;
+        t->of[hash_symbol(symbol.name, symbol.name_bytes) % shares].events += symbol.events;
     }
     return 0;
 }
@@ -75,36 +82,48 @@ static bool needs_events(const struct part *part, const struct share_lags *l, co
     return false;
 }
 
-/* Counts again, event by event. The index lists the events by their own times. */
-static int read_events(const struct part *part, const struct index *x, const uint8_t *share_of_row,
-                       const struct share_lags *l, struct tally *t)
+struct recount {
+    const struct share_lags *lags;
+    struct tally *tally;
+};
+
+/* Adds the rows that follow their share's position. The log's time never goes back, so a share's
+ * first event has the earliest one. */
+static int count_scan(void *recount, struct scan *s)
 {
-    struct index_cursor *cursor = malloc(sizeof *cursor);
-    uint32_t first_record[SHARE_LAG_SHARES_MAX];
-    const struct index_event *event;
-    struct index_record row;
-    int e = cursor != NULL ? index_cursor_open(cursor, x, INDEX_ALL, 0, false) : -ENOMEM;
+    const struct recount *c = recount;
+    uint32_t k = 0;
+
+    for (const struct scan_row *row = s->row; row < s->row + s->rows; row++) {
+        const struct stripe_symbol *symbol = &s->stripe->symbol[row->symbol];
+        const struct query_place place = scan_place(s, row);
+
+        if (row == s->row || row->symbol != row[-1].symbol)
+            k = hash_symbol(symbol->text, symbol->bytes) % c->lags->shares;
+        const struct ingestion_id *at = &c->lags->at[k];
+        const uint64_t time_ns = s->stripe->record[place.index - s->stripe->first].time_ns;
+        struct share_lag *lag = &c->tally->of[k];
+
+        if (place.index > at->index || (place.index == at->index && place.slot > at->slot))
+            lag->since_ns = lag->events++ == 0 ? time_ns : MIN(lag->since_ns, time_ns);
+    }
+    return 0;
+}
+
+/* Counts again, event by event, from the earliest position on. */
+static int scan_events(const struct backlog *b, struct part *part, const struct share_lags *l,
+                       struct tally *t)
+{
+    const struct query q = { .to_ns = UINT64_MAX, .first = earliest(l), .last = part->next - 1 };
+    const struct scan_wish wish = { .query = &q, .to_ns = UINT64_MAX, .needs_places = true };
+    struct query_result result = { 0 };
+    struct run run;
+    int e = run_begin(&run, b->parts, &q, &result);
 
     memset(t->of, 0, l->shares * sizeof *t->of);
-    memset(first_record, 0xff, sizeof first_record);
-    while (e >= 0 && (e = index_cursor_next(cursor, &event)) == 1) {
-        if (event->symbol > x->header.symbols) {
-            e = -EILSEQ;
-            break;
-        }
-        const uint8_t k = share_of_row[event->symbol];
-        const uint64_t index = part->first + event->record;
-
-        if (index < l->at[k].index || (index == l->at[k].index && event->slot <= l->at[k].slot))
-            continue;
-        t->of[k].events++;
-        first_record[k] = MIN(first_record[k], event->record);
-    }
-    free(cursor);
-    for (uint32_t k = 0; e == 0 && k < l->shares; k++) {
-        if (t->of[k].events > 0 && (e = index_get_record(x, first_record[k], &row)) == 0)
-            t->of[k].since_ns = row.record_time_ns;
-    }
+    e = e ?: scans_visit_part(&run, part, &wish, count_scan, &(struct recount){ l, t });
+    run_end(&run);
+    (void)run_again(&run, &(int){ 0 }); /* a lag leaves the repair of an index to the queries */
     return e;
 }
 
@@ -136,23 +155,18 @@ static int estimate(const struct backlog *b, const struct part *part, const stru
     return 0;
 }
 
-static int tally_segment(const struct backlog *b, const struct part *part,
-                         const struct share_lags *l, struct tally *t)
+static int tally_segment(const struct backlog *b, struct part *part, const struct share_lags *l,
+                         struct tally *t)
 {
     struct frame_reader reader = { .dir = parts_dir(b->parts) };
     struct part_index x;
-    int e = part_index_open(&x, &reader, part);
-    uint8_t *share_of_row = e == 0 ? calloc(x.index->header.symbols + 1ull, 1) : NULL;
+    int e = part_index_open(&x, &reader, part) ?: read_symbols(x.index, l->shares, t);
 
-    if (e == 0)
-        e = share_of_row != NULL ? read_symbols(x.index, l->shares, share_of_row, t) : -ENOMEM;
     if (e == 0 && needs_events(part, l, t)) {
         t->is_hurried = part->form != PART_PACKED && clock_monotonic_ns() > l->exact_until_ns;
-        e = part->form == PART_PACKED || t->is_hurried
-                ? estimate(b, part, x.index, l, t)
-                : read_events(part, x.index, share_of_row, l, t);
+        e = part->form == PART_PACKED || t->is_hurried ? estimate(b, part, x.index, l, t)
+                                                       : scan_events(b, part, l, t);
     }
-    free(share_of_row);
     part_index_close(&x);
     return e;
 }
@@ -242,12 +256,9 @@ static int count_part(const struct backlog *b, struct part *part, struct share_l
 
 static int count_list(const struct backlog *b, const struct part_list *list, struct share_lags *l)
 {
-    uint64_t earliest = UINT64_MAX;
     int e = 0;
 
-    for (uint32_t k = 0; k < l->shares; k++)
-        earliest = MIN(earliest, l->at[k].index);
-    for (size_t i = parts_search(list, earliest); e == 0 && i < list->n; i++)
+    for (size_t i = parts_search(list, earliest(l)); e == 0 && i < list->n; i++)
         e = list->at[i]->events > 0 ? count_part(b, list->at[i], l) : 0;
     return e;
 }

@@ -1,8 +1,9 @@
 /*
  * share_lag.h - counts, for each share of a subscription, its own events after its position.
  *
- * The symbols' rows in the indexes give the counts. Like backlog.h, it never reads a frame of a
- * pack, so the count is an estimate if a position lies in a packed segment, or if time is short.
+ * The symbols' rows in the indexes give the counts, and a scan gives those of a segment in which a
+ * share's backlog begins. Like backlog.h, it never reads the events of a pack, so the count is an
+ * estimate if a position lies in a packed segment, or if time is short.
  * Each part remembers its last results, so that a long backlog is counted only once.
  *
  * Thread:  one at a time in a process, because lists of parts share their parts.
