@@ -44,7 +44,8 @@ static void get(const char *path)
     static char text[1 << 16];
     const struct timeval patience = { .tv_sec = 2 };
     int fd = http_load_dial(http_port);
-    ssize_t n = snprintf(text, sizeof text, "GET %s HTTP/1.1\r\nHost: localhost\r\n\r\n", path);
+    ssize_t n = snprintf(text, sizeof text,
+                         "GET %s HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", path);
 
     if (send(fd, text, (size_t)n, MSG_NOSIGNAL) != n || recv(fd, text, 12, MSG_WAITALL) != 12 ||
         memcmp(text, "HTTP/1.1 200", 12) != 0) {

@@ -23,7 +23,8 @@ struct rig {
     struct worker *worker;
     struct tls_context *tls; /* of the worker; NULL: plaintext */
     struct tls_context *http_tls;
-    int (*take_http)(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes);
+    int (*take_http)(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes,
+                     struct worker *origin);
     void *take_http_arg;
     struct trace_pool *traces;             /* of the worker; NULL: no tracing */
     struct auth *auth;                     /* of the worker; NULL: the config names no tokens */

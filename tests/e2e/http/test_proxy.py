@@ -251,7 +251,8 @@ def test_heads():
         for version in VERSIONS[:2]:
             check_heads(base, version)
     for path in ("/events", "/events?format=csv", "/subscribe?from=first", "/subscribe?after=99-1-0"):
-        expect_equal(raw("HEAD %s HTTP/1.1\r\nHost: localhost\r\n\r\n" % path).partition("\r\n\r\n")[2], "", path)
+        answer = raw("HEAD %s HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n" % path)
+        expect_equal(answer.partition("\r\n\r\n")[2], "", path)
 
 
 def test_whole_urls():

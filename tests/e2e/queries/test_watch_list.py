@@ -188,7 +188,7 @@ def test_bodies(small: Market) -> None:
         s.sendall(b"POST /events?symbols-file=body&count=true HTTP/1.1\r\nHost: localhost\r\n%s\r\n\r\n" % headers)
         return s
 
-    with ask(b"Expect: 100-continue\r\nContent-Length: 4") as s, s.makefile("rb") as answer:
+    with ask(b"Expect: 100-continue\r\nConnection: close\r\nContent-Length: 4") as s, s.makefile("rb") as answer:
         expect_equal(answer.readline() + answer.readline(), b"HTTP/1.1 100 Continue\r\n\r\n", "the client may send")
         s.sendall(b"A\n")
         expect_equal(small.request("GET", "/health/live")[0], 200, "another request meanwhile")

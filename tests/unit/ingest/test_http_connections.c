@@ -529,7 +529,8 @@ static void usual_events_allocate_nothing(void **state)
 static atomic_int taken_fd;
 static char taken[256];
 
-static int take(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes)
+static int take(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes,
+                struct worker *origin)
 {
     assert_null(tls);
     assert_true(bytes < sizeof taken);
@@ -565,7 +566,8 @@ static void other_requests_are_handed_over_with_their_connection(void **state)
 
 static atomic_size_t taken_bytes;
 
-static int take_and_count(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes)
+static int take_and_count(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes,
+                          struct worker *origin)
 {
     atomic_store(&taken_bytes, bytes);
     tls_free(tls);
@@ -649,7 +651,8 @@ static void a_full_worker_still_hands_requests_over(void **state)
     rig_close(&http_rig);
 }
 
-static int take_none(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes)
+static int take_none(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes,
+                     struct worker *origin)
 {
     return -EAGAIN;
 }

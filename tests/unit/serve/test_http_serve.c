@@ -103,7 +103,7 @@ static int connect_after(struct fixture *x, const char *request, size_t read)
     int pair[2];
 
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair), 0);
-    assert_int_equal(http_serve_take(x->server, pair[1], NULL, request, read), 0);
+    assert_int_equal(http_serve_take(x->server, pair[1], NULL, request, read, NULL), 0);
     assert_int_equal(send(pair[0], request + read, left, MSG_NOSIGNAL), (ssize_t)left);
     return pair[0];
 }
@@ -498,11 +498,11 @@ static void no_more_connections_are_taken_than_allowed(void **state)
     for (unsigned i = 0; i < ALL; i++)
         fd[i] = connect_after(x, "GET /", 0);
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair), 0);
-    assert_int_equal(http_serve_take(x->server, pair[1], NULL, "", 0), -ENOSPC);
+    assert_int_equal(http_serve_take(x->server, pair[1], NULL, "", 0, NULL), -ENOSPC);
     for (unsigned i = 0; i < ALL; i++)
         close(fd[i]);
     http_serve_stop(x->server);
-    assert_int_equal(http_serve_take(x->server, pair[1], NULL, "", 0), -ESHUTDOWN);
+    assert_int_equal(http_serve_take(x->server, pair[1], NULL, "", 0, NULL), -ESHUTDOWN);
     close(pair[0]);
     close(pair[1]);
 }

@@ -606,11 +606,13 @@ int worker_http_listener(const struct worker *w)
 
 int worker_take_stream(struct worker *w, int fd, struct tls *tls)
 {
-    int e = inner_give(w, fd, tls);
+    return inner_give(w, &(struct inner_connection){ .fd = fd, .tls = tls });
+}
 
-    if (e == 0)
-        wake_up(&w->link->wake);
-    return e;
+int worker_take_back(struct worker *w, int fd, struct tls *tls, struct buffer unread)
+{
+    return inner_give(w, &(struct inner_connection){
+                             .fd = fd, .tls = tls, .has_returned = true, .unread = unread });
 }
 
 void worker_drain(struct worker *w)

@@ -105,6 +105,7 @@ int pipeline_http_start(struct pipeline *p, char error[256])
     struct http_serve_config config = {
         .readers_max = p->config->http.readers_max,
         .tls = p->config->http.tls ? p->tls : NULL,
+        .give_back = worker_take_back,
         .authorize = authorize,
         .authorize_arg = p,
         .data_dir = p->config->data.dir,
@@ -149,7 +150,8 @@ void pipeline_http_yield(struct pipeline *p)
         http_serve_yield(server);
 }
 
-int pipeline_http_take(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes)
+int pipeline_http_take(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes,
+                       struct worker *origin)
 {
     struct pipeline *p = arg;
     struct pipeline_http *h = atomic_load(&p->http);
@@ -159,7 +161,7 @@ int pipeline_http_take(void *arg, int fd, struct tls *tls, const uint8_t *data, 
         return pipeline_http2_take(p, fd, tls, data, bytes);
     if (p->config->http.readers_max == 0)
         return -ENOENT;
-    return server != NULL ? http_serve_take(server, fd, tls, data, bytes) : -EAGAIN;
+    return server != NULL ? http_serve_take(server, fd, tls, data, bytes, origin) : -EAGAIN;
 }
 
 void pipeline_http_stop(struct pipeline *p)

@@ -13,6 +13,7 @@
 #ifndef SLUICE_INGEST_CORE_WORKER_H
 #define SLUICE_INGEST_CORE_WORKER_H
 
+#include "base/output/buffer.h"
 #include "base/io_engine.h"
 #include "cluster/cluster.h"
 #include "config/config.h"
@@ -62,9 +63,11 @@ struct worker_config {
     void *take_reader_arg;
     /* Takes a connection whose HTTP request is not for a worker, with its TLS or NULL, and the
      * bytes of the request that have arrived. One that speaks HTTP/2 is taken after the handshake,
-     * with the bytes that its TLS has not seen yet. Returns as take_reader(). NULL: there is no
-     * server for such requests. */
-    int (*take_http)(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes);
+     * with the bytes that its TLS has not seen yet. `origin` is the worker for worker_take_back(),
+     * or NULL if that has no room for an idle connection. Returns as take_reader(). NULL: there is
+     * no server for such requests. */
+    int (*take_http)(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes,
+                     struct worker *origin);
     void *take_http_arg;
     /* Does the server for HTTP/2 take more connections now? Else clients get HTTP/1.1. NULL: there
      * is none. With take_http_arg. */
@@ -93,6 +96,9 @@ int worker_http_listener(const struct worker *w);
  * request, with its TLS of tls_new_inner(). Returns 0 or, if the worker has no room, -EAGAIN: then
  * the caller still owns both. Any thread, between worker_start() and worker_close(). */
 int worker_take_stream(struct worker *w, int fd, struct tls *tls);
+/* The same for a connection that take_http() got, when its request is answered. `unread` has the
+ * decrypted bytes that followed that request, and is the worker's after a result of 0. */
+int worker_take_back(struct worker *w, int fd, struct tls *tls, struct buffer unread);
 
 /* Stops taking events: reads and accepts no more, and hands over all decoded events. Returns at
  * once. */

@@ -1,8 +1,9 @@
 /*
  * http.c - HTTP on a worker's connections: POST /ingest and PutEvents. Other requests are handed
  * over to threads of their own (serve/http/), with their connections, because a worker must not
- * read the disk. Connections that speak HTTP/2 are handed over after the handshake (serve/http2/),
- * and their requests come back one by one (inner.h).
+ * read the disk. A connection comes back after the response (inner.h). Connections that speak
+ * HTTP/2 are handed over after the handshake (serve/http2/), and their requests come back one by
+ * one.
  *
  * A connection has one request at a time. It is collected in the connection's region: its head, and
  * its body without the frames of chunks. When it is complete, its events go into a block, like
@@ -97,9 +98,16 @@ static void hand_over(struct worker *w, struct connection *c, struct http_exchan
         connection_pause(w, c, PAUSE_OUTPUT);
         return;
     }
+    if (sender_is_denied(w, c->fd)) { /* the rule is newer than the connection */
+        w->ledger.connections_refused++;
+        w->ledger.connections_denied++;
+        connection_finish(w, c, 0);
+        return;
+    }
     connection_detach(w, c);
     if (w->wc.take_http != NULL)
-        e = w->wc.take_http(w->wc.take_http_arg, c->fd, c->tls, connection_in(w, c), c->in_end);
+        e = w->wc.take_http(w->wc.take_http_arg, c->fd, c->tls, connection_in(w, c), c->in_end,
+                            connection_is_crowded(w->tcp) ? NULL : w);
     if (e < 0 && (http_is_version_2(c) || (subscribes && e != -ENOENT))) {
         connection_finish(w, c, 0);
         return;

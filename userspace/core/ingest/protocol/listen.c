@@ -24,7 +24,6 @@
 #include "ingest/protocol/http.h"
 #include "ingest/protocol/listen.h"
 #include "ingest/protocol/stream.h"
-#include "ingest/stages/admission.h"
 #include "ingest/transport/connection.h"
 #include "ingest/transport/endpoint.h"
 #include "ingest/transport/inner.h"
@@ -39,6 +38,7 @@
 #define SWEEP_SLOTS       4096u
 #define SPARES_MAX        32u
 #define SPARE_WAIT_NS     (3 * NS_PER_S) /* for the request of a spare connection */
+#define CROWDED_IDLE_NS   NS_PER_S       /* a crowded worker keeps an idle reader so long */
 #define DESCRIPTORS_KEPT  320u /* for the log, the dedupe index and other parts that open files */
 
 static size_t pages(size_t bytes) { return (bytes + 4095) & ~(size_t)4095; }
@@ -254,16 +254,6 @@ static void turn_away(struct worker *w, uint32_t at, int fd, bool secret, unsign
     w->ledger.connections_refused++;
 }
 
-/* The program in the driver has already checked this, but it does not run on every interface. */
-static bool is_denied(const struct worker *w, int fd)
-{
-    const struct source_rules *rules = &w->stages.admission->sources[POLICY_ACTIVE];
-    struct in6_addr peer;
-
-    return rules->denies && endpoint_peer(fd, &peer) &&
-           admission_source(rules, &peer) == SOURCE_DENY;
-}
-
 /* HTTP gets half of the connections, so that web clients leave room for producers. */
 static bool is_full(const struct tcp *t, uint32_t at)
 {
@@ -286,7 +276,7 @@ static unsigned make_room(struct tcp *t, uint32_t at)
 }
 
 /* Takes the room that make_room() has found. */
-static void begin(struct worker *w, uint32_t at, int fd, struct tls *tls)
+static struct connection *begin(struct worker *w, uint32_t at, int fd, struct tls *tls)
 {
     struct tcp *t = w->tcp;
     struct connection *c = &t->connection[t->free_head];
@@ -296,6 +286,7 @@ static void begin(struct worker *w, uint32_t at, int fd, struct tls *tls)
     c->is_spare = is_spare;
     t->spares += is_spare;
     assert(t->spares <= t->spares_max);
+    return c;
 }
 
 void listen_on_accept(struct worker *w, uint32_t at, const struct netio_completion *done)
@@ -315,7 +306,7 @@ void listen_on_accept(struct worker *w, uint32_t at, const struct netio_completi
             t->accept_ns = w->now_ns + SWEEP_INTERVAL_NS;
         return;
     }
-    if (is_denied(w, done->result)) {
+    if (sender_is_denied(w, done->result)) {
         struct refusal r = { .transport = at == t->http ? "http" : "tcp",
                              .reason = "source_denied" };
 
@@ -339,27 +330,45 @@ void listen_on_accept(struct worker *w, uint32_t at, const struct netio_completi
             if (w->wc.has_http2 != NULL && w->wc.has_http2(w->wc.take_http_arg))
                 tls_offer_http2(tls);
         }
-        begin(w, at, done->result, tls);
+        connection_receive(w, begin(w, at, done->result, tls));
     }
+}
+
+/* Continues a connection that the HTTP server has returned, with its next requests if they came. */
+static void take_back(struct worker *w, struct connection *c, const struct buffer *unread)
+{
+    c->has_returned = true;
+    c->state = CONN_OPEN;
+    if (unread->bytes > 0)
+        connection_keep(w, c, unread->data, unread->bytes);
+    c->frames->resume(w, c);
 }
 
 void listen_take_inner(struct worker *w)
 {
     struct tcp *t = w->tcp;
-    struct tls *tls;
-    int fd;
 
-    while (inner_waiting(w) && inner_next(w, &fd, &tls)) {
+    for (struct inner_connection given; inner_waiting(w) && inner_next(w, &given);) {
         const unsigned error = make_room(t, t->http);
 
-        w->ledger.connections_accepted++;
-        if (error == 0) {
-            begin(w, t->http, fd, tls);
-            continue;
+        w->ledger.connections_accepted += !given.has_returned;
+        if (error != 0) {
+            turn_away(w, t->http, given.fd, given.has_returned, error);
+            tls_free(given.tls);
+        } else if (given.has_returned) {
+            take_back(w, begin(w, t->http, given.fd, given.tls), &given.unread);
+        } else {
+            connection_receive(w, begin(w, t->http, given.fd, given.tls));
         }
-        turn_away(w, t->http, fd, false, error);
-        tls_free(tls);
+        buffer_fini(&given.unread);
     }
+}
+
+/* Has the client read over HTTP, and does it only keep the connection for its next request? */
+static bool is_idle_reader(const struct worker *w, const struct connection *c)
+{
+    return c->has_returned && c->state == CONN_OPEN && !http_exchange_of(w, c)->begun &&
+           c->in_end == 0 && !connection_owes(c);
 }
 
 /* Accepts no more connections. Existing ones get their receipts and an Error. */
@@ -373,8 +382,14 @@ void listen_drain(struct worker *w)
         if (t->at[i].armed)
             netio_cancel(w->io, NETIO_ACCEPT, i);
     }
-    for (uint32_t i = 0; i < t->connections_max && t->n > 0; i++)
-        connection_finish(w, &t->connection[i], sluice_v1_ErrorCode_ERROR_STOPPING);
+    for (uint32_t i = 0; i < t->connections_max && t->n > 0; i++) {
+        struct connection *c = &t->connection[i];
+
+        if (is_idle_reader(w, c)) /* its client does not watch it, so lingering would only delay */
+            connection_kill(w, c);
+        else
+            connection_finish(w, c, sluice_v1_ErrorCode_ERROR_STOPPING);
+    }
 }
 
 /* --- deadlines ----------------------------------------------------------------------------- */
@@ -423,6 +438,9 @@ static void look_at(struct worker *w, struct connection *c)
     else if (c->state == CONN_OPEN && c->requests == 0 && c->pause == PAUSE_NONE &&
              now - c->active_ns > limit->idle_s_max * NS_PER_S)
         timed_out(w, c, sluice_v1_ErrorCode_ERROR_IDLE_TIMEOUT);
+    else if (is_idle_reader(w, c) && connection_is_crowded(w->tcp) &&
+             now - c->active_ns > CROWDED_IDLE_NS)
+        connection_kill(w, c);
     else if (waits_in_vain(w, c))
         connection_dismiss(w, c);
     else if (lapsed != 0)

@@ -113,7 +113,6 @@ void connection_start(struct worker *w, int fd, struct tls *tls,
         .next = NONE32,
         .prev = NONE32,
     };
-    connection_receive(w, c);
 }
 
 /* The connection waits for a block; NULL: it does not wait any more. */
@@ -204,7 +203,7 @@ static void release(struct worker *w, struct connection *c)
     t->connections--;
     t->http_connections -= c->http;
     t->spares -= c->is_spare;
-    w->ledger.connections_closed++;
+    w->ledger.connections_closed += !c->has_returned; /* its first hand-over has counted it */
 }
 
 void connection_kill(struct worker *w, struct connection *c)

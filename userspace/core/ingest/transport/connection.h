@@ -52,6 +52,7 @@ struct connection {
     uint8_t error; /* ErrorCode to be sent in CONN_FINISH */
     bool http;
     bool is_spare;                  /* it is beyond the limit, and may send no events: listen.c */
+    bool has_returned;              /* from the HTTP server, after a read: listen.c */
     bool is_dismissed;              /* it gets no more receipts */
     bool receiving, sending, ended; /* ended: the client's side */
     bool history;                   /* an operator loads the past: Hello.history */
@@ -146,6 +147,15 @@ static inline void connection_provide(struct worker *w, uint32_t b)
     netio_provide(w->io, NETIO_POOL_STREAMS, connection_buffer(w, b), TCP_BUFFER_BYTES, b);
 }
 
+/* Is the worker too full to keep HTTP connections open after a read? Producers need the room. */
+static inline bool connection_is_crowded(const struct tcp *t)
+{
+    const uint32_t quarter = (t->connections_max - t->spares_max) / 4;
+
+    return t->http_connections > quarter || t->connections > 3 * quarter;
+}
+
+/* connection_receive() has to follow. */
 void connection_start(struct worker *w, int fd, struct tls *tls,
                       const struct connection_frames *frames, bool http);
 /* Copies bytes that cannot be taken yet to the connection's region. */

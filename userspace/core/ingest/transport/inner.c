@@ -18,36 +18,35 @@ void inner_open(struct worker *w) { pthread_mutex_init(&w->inner->lock, NULL); }
 
 void inner_close(struct worker *w)
 {
-    struct tls *tls;
-    int fd;
-
-    while (inner_next(w, &fd, &tls)) {
-        close(fd);
-        tls_free(tls);
+    for (struct inner_connection c; inner_next(w, &c);) {
+        close(c.fd);
+        tls_free(c.tls);
+        buffer_fini(&c.unread);
     }
     pthread_mutex_destroy(&w->inner->lock);
 }
 
-int inner_give(struct worker *w, int fd, struct tls *tls)
+int inner_give(struct worker *w, const struct inner_connection *c)
 {
     struct inner *i = w->inner;
     int e = -EAGAIN;
 
-    assert(fd >= 0 && tls_inner_from(tls) != NULL);
+    assert(c->fd >= 0 && (c->has_returned || tls_inner_from(c->tls) != NULL));
     pthread_mutex_lock(&i->lock);
     if (i->n < INNER_WAITING_MAX) {
-        i->waiting[i->n].fd = fd;
-        i->waiting[i->n].tls = tls;
+        i->waiting[i->n] = *c;
         i->n++;
         e = 0;
     }
     pthread_mutex_unlock(&i->lock);
+    if (e == 0)
+        wake_up(&w->link->wake);
     return e;
 }
 
 bool inner_waiting(const struct worker *w) { return atomic_load(&w->inner->n) > 0; }
 
-bool inner_next(struct worker *w, int *ret_fd, struct tls **ret_tls)
+bool inner_next(struct worker *w, struct inner_connection *ret)
 {
     struct inner *i = w->inner;
     bool found;
@@ -55,8 +54,7 @@ bool inner_next(struct worker *w, int *ret_fd, struct tls **ret_tls)
     pthread_mutex_lock(&i->lock);
     found = i->n > 0;
     if (found) {
-        *ret_fd = i->waiting[0].fd;
-        *ret_tls = i->waiting[0].tls;
+        *ret = i->waiting[0];
         i->n--;
         memmove(i->waiting, i->waiting + 1, i->n * sizeof i->waiting[0]);
     }

@@ -13,9 +13,20 @@
 #include <stdio.h>
 
 #include "ingest/core/core.h"
+#include "ingest/stages/admission.h"
 #include "ingest/transport/connection.h"
 #include "ingest/transport/endpoint.h"
 #include "net/tls/tls.h"
+
+/* The program in the driver has already checked this, but it does not run on every interface. */
+bool sender_is_denied(const struct worker *w, int fd)
+{
+    const struct source_rules *rules = &w->stages.admission->sources[POLICY_ACTIVE];
+    struct in6_addr peer;
+
+    return rules->denies && endpoint_peer(fd, &peer) &&
+           admission_source(rules, &peer) == SOURCE_DENY;
+}
 
 static struct auth_client client_of(const struct worker *w, struct connection *c)
 {

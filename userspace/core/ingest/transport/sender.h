@@ -9,6 +9,9 @@
 struct connection;
 struct worker;
 
+/* Do the source rules deny the socket's peer? */
+bool sender_is_denied(const struct worker *w, int fd);
+
 /* Fills in c->who, with the token that the client shows (bytes 0: none). If it is refused, counts
  * it, and says why in the node's log. `producer` is what the client calls itself, or "". */
 enum auth_verdict sender_identify(struct worker *w, struct connection *c, const uint8_t *token,

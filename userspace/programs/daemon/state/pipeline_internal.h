@@ -306,7 +306,8 @@ void pipeline_http_yield(struct pipeline *p);
 void pipeline_http_stop(struct pipeline *p);
 void pipeline_http_close(struct pipeline *p);
 /* As http_serve_take(); arg is the pipeline. -ENOENT: the configuration allows no such requests. */
-int pipeline_http_take(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes);
+int pipeline_http_take(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes,
+                       struct worker *origin);
 
 /* pipeline_http2.c. Starts the HTTP/2 server, if there is HTTPS. */
 int pipeline_http2_start(struct pipeline *p);

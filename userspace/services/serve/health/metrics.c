@@ -306,7 +306,7 @@ static void put_workers(struct writer *w, const struct metrics_of *m)
     sample_seconds(w, "of", "worker", s->has_pause ? s->pause.worker_ms * NS_PER_MS : UINT64_MAX);
     one(w, GAUGE, "reader_connections", "Programs that read events by a subscription over TCP.",
         s->readers);
-    one(w, GAUGE, "http_connections", "HTTP connections, without those that send events.",
+    one(w, GAUGE, "http_connections", "HTTP connections with a read in progress.",
         m->http_connections);
 }
 

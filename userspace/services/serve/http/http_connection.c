@@ -21,8 +21,9 @@
 #include "net/http/http_response.h"
 #include "query/follow/position.h"
 
-#define SENTENCE_BYTES 640u
-#define LENT_BYTES_MIN (64u << 10) /* a smaller piece is copied, and sent with its neighbours */
+#define SENTENCE_BYTES   640u
+#define UNREAD_BYTES_MAX HTTP_HEAD_BYTES_MAX /* further pipelined requests wait in the socket */
+#define LENT_BYTES_MIN   (64u << 10) /* a smaller piece is copied, and sent with its neighbours */
 
 int http_connection_open(struct http_connection **ret, int fd, struct tls *tls, const void *bytes,
                          size_t n, uint64_t now_ns)
@@ -37,7 +38,7 @@ int http_connection_open(struct http_connection **ret, int fd, struct tls *tls, 
     c->in_bytes = n < sizeof c->in ? n : sizeof c->in;
     memcpy(c->in, bytes, c->in_bytes);
     if (n > c->in_bytes)
-        buffer_put(&c->upload.early, (const char *)bytes + c->in_bytes, n - c->in_bytes);
+        buffer_put(&c->unread, (const char *)bytes + c->in_bytes, n - c->in_bytes);
     http_request_init(&c->request);
     *ret = c;
     return 0;
@@ -48,7 +49,7 @@ void http_connection_give_back(struct http_connection *c)
     if (c->stream != NULL)
         c->stream->kind->close(c->stream);
     buffer_fini(&c->out);
-    buffer_fini(&c->upload.early);
+    buffer_fini(&c->unread);
     buffer_fini(&c->upload.body);
     free(c);
 }
@@ -111,15 +112,25 @@ void http_tell_lag(struct http_connection *c, uint64_t lag_ns)
     c->lag_ns = lag_ns;
 }
 
+/* Is it known where the next request begins? */
+static bool has_whole_request(const struct http_connection *c)
+{
+    return c->upload.is_whole || (c->request.body != BODY_CHUNKED && c->request.body_bytes == 0);
+}
+
 static struct http_head head_begin(struct http_connection *c, unsigned status, const char *type)
 {
     const size_t cap = HTTP_RESPONSE_HEAD_BYTES + sizeof c->access.headers;
     char *to = reserve(c, cap);
-    struct http_head h = http_head_begin(to, to != NULL ? cap : 0, status, false);
 
     assert(c->state == HTTP_READING || c->stream != NULL);
     c->state = HTTP_ANSWERING;
     c->status = status;
+    c->stays_open &= has_whole_request(c);
+    struct http_head h = http_head_begin(to, to != NULL ? cap : 0, status, c->stays_open);
+
+    if (c->stays_open && c->request.is_http10)
+        http_head_put(&h, "Connection", "keep-alive");
     http_head_put(&h, "Content-Type", type);
     http_head_put(&h, "Cache-Control", "no-store");
     http_head_put(&h, "X-Content-Type-Options", "nosniff");
@@ -208,12 +219,13 @@ void http_warn_of_doubt(struct http_connection *c, const struct ingestion_id *re
 
 void http_put_head(struct http_connection *c, const char *type, uint32_t gaps)
 {
+    c->is_chunked = !c->request.is_http10;
+    c->stays_open &= c->is_chunked;
     struct http_head h = head_begin(c, 200, type);
 
     if (gaps > 0)
         http_head_put_number(&h, "Sluice-Gaps", gaps);
     reset_on_close(c, true);
-    c->is_chunked = !c->request.is_http10;
     if (c->is_chunked)
         http_head_chunked(&h);
     if (c->stream->kind->is_endless) /* nginx would collect events until its buffer is full */
@@ -313,13 +325,32 @@ static size_t receive(struct http_connection *c, char *to, size_t cap)
     return n > 0 ? (size_t)n : 0;
 }
 
-/* After a request, more input is a body or a further request; there is one answer. Nothing more is
- * made for a client that has closed its side, because it may be gone. */
-static void skip_input(struct http_connection *c)
+/* Adds input to c->unread. Returns false if there is none now. */
+static bool receive_unread(struct http_connection *c)
 {
-    char unused[4096];
+    char piece[HTTP_HEAD_BYTES_MAX];
+    const size_t n = receive(c, piece, sizeof piece);
 
-    (void)receive(c, unused, sizeof unused);
+    if (n > 0)
+        buffer_put(&c->unread, piece, n);
+    return n > 0;
+}
+
+static bool holds_back_input(const struct http_connection *c)
+{
+    return c->state == HTTP_ANSWERING && c->stays_open && c->unread.bytes >= UNREAD_BYTES_MAX;
+}
+
+/* During the answer, input is kept for the worker if the connection stays open. Nothing more is
+ * made for a client that has closed its side, because it may be gone. */
+static void watch_input(struct http_connection *c)
+{
+    if (holds_back_input(c))
+        c->eof |= poll(&(struct pollfd){ .fd = c->fd, .events = POLLRDHUP }, 1, 0) > 0;
+    else
+        (void)receive_unread(c);
+    if (!c->stays_open)
+        c->unread.bytes = 0;
     c->broken |= c->eof && (c->state == HTTP_LINGERING || c->state == HTTP_RESETTING ||
                             (c->stream != NULL && !c->is_ended));
 }
@@ -341,27 +372,32 @@ static bool wants_body(const struct http_connection *c)
     return c->state == HTTP_READING && !c->upload.is_whole;
 }
 
-/* Adds input to the body, and refuses a request whose body cannot be taken. */
-static void take_body(struct http_connection *c, const void *input, size_t bytes)
+/* Moves unread input to the body, and refuses a request whose body cannot be taken. */
+static void take_body(struct http_connection *c)
 {
     struct http_upload *u = &c->upload;
     const uint64_t length = c->request.body == BODY_LENGTH ? c->request.body_bytes : 0;
     enum chunks_read read = CHUNKS_MORE;
-    const uint8_t *data = input, *piece;
-    size_t n;
+    const uint8_t *data = c->unread.data, *piece;
+    size_t bytes = c->unread.bytes, n;
 
     if (c->request.body == BODY_CHUNKED) {
         while ((read = http_chunks_read(&u->chunks, &data, &bytes, &piece, &n)) == CHUNKS_DATA)
             buffer_put(&u->body, piece, n);
     } else {
-        buffer_put(&u->body, data, MIN(bytes, length - u->body.bytes));
+        n = MIN(bytes, length - u->body.bytes);
+        buffer_put(&u->body, data, n);
+        bytes -= n;
         read = u->body.bytes == length ? CHUNKS_DONE : CHUNKS_MORE;
     }
+    if (bytes > 0)
+        memmove(c->unread.at, c->unread.at + c->unread.bytes - bytes, bytes);
+    c->unread.bytes = bytes;
     if (MAX(length, u->body.bytes) > u->bytes_max)
         http_refuse(c, 413, "the body has at most %zu bytes", u->bytes_max);
     else if (read == CHUNKS_WRONG)
         http_refuse(c, 400, "the chunks of the body cannot be read");
-    else if (u->body.failed || u->early.failed)
+    else if (u->body.failed || c->unread.failed)
         http_refuse(c, 503, "no memory for the body");
     else
         u->is_whole = read == CHUNKS_DONE;
@@ -369,11 +405,8 @@ static void take_body(struct http_connection *c, const void *input, size_t bytes
 
 static bool read_body(struct http_connection *c, uint64_t now_ns)
 {
-    char piece[HTTP_HEAD_BYTES_MAX];
-    size_t n;
-
-    while (wants_body(c) && (n = receive(c, piece, sizeof piece)) > 0)
-        take_body(c, piece, n);
+    while (wants_body(c) && receive_unread(c))
+        take_body(c);
     if (wants_body(c))
         wait_for_more(c, now_ns);
     return c->upload.is_whole;
@@ -386,10 +419,7 @@ bool http_receive_body(struct http_connection *c, size_t bytes_max, uint64_t now
     if (u->bytes_max > 0)
         return u->is_whole;
     u->bytes_max = bytes_max;
-    take_body(c, c->in + c->request.head_bytes, c->in_bytes - c->request.head_bytes);
-    if (wants_body(c) && u->early.bytes > 0)
-        take_body(c, u->early.at, u->early.bytes);
-    buffer_fini(&u->early);
+    take_body(c);
     if (wants_body(c) && c->request.expects_continue)
         put(c, HTTP_CONTINUE, strlen(HTTP_CONTINUE));
     return read_body(c, now_ns);
@@ -402,10 +432,24 @@ struct http_text http_body(const struct http_connection *c)
     return (struct http_text){ u->is_whole ? u->body.at ?: "" : NULL, u->body.bytes };
 }
 
+/* The head is complete. The bytes behind it in `in` come before all other unread input. */
+static void take_head(struct http_connection *c)
+{
+    const size_t n = c->in_bytes - c->request.head_bytes;
+
+    c->is_head = c->request.method == METHOD_HEAD;
+    c->stays_open = c->origin != NULL && c->request.keep_alive;
+    if (n == 0 || buffer_room(&c->unread, n) == NULL)
+        return;
+    memmove(c->unread.at + n, c->unread.at, c->unread.bytes);
+    memcpy(c->unread.at, c->in + c->request.head_bytes, n);
+    c->unread.bytes += n;
+}
+
 bool http_connection_read(struct http_connection *c, uint64_t now_ns)
 {
     if (c->state != HTTP_READING) {
-        skip_input(c);
+        watch_input(c);
         return false;
     }
     if (c->upload.bytes_max > 0)
@@ -415,7 +459,7 @@ bool http_connection_read(struct http_connection *c, uint64_t now_ns)
 
         switch (http_request_read(&c->request, c->in, c->in_bytes)) {
         case REQUEST_DONE:
-            c->is_head = c->request.method == METHOD_HEAD;
+            take_head(c);
             return true;
         case REQUEST_REFUSED:
             http_refuse(c, c->request.status, "%s", c->request.error);
@@ -439,13 +483,28 @@ bool http_connection_read(struct http_connection *c, uint64_t now_ns)
  * read would take back what the client has not received yet. */
 static void linger(struct http_connection *c, uint64_t now_ns)
 {
-    if (c->stream != NULL)
-        reset_on_close(c, false);
     if (c->tls != NULL && tls_close_notify(c->tls) == 0)
         send_some(c, now_ns);
     c->broken |= shutdown(c->fd, SHUT_WR) < 0;
     c->state = HTTP_LINGERING;
     c->since_ns = now_ns;
+}
+
+/* The whole answer is with the kernel. A worker decrypts only when the socket has new bytes, so it
+ * gets all that TLS holds as plaintext. */
+static void complete(struct http_connection *c, uint64_t now_ns)
+{
+    char piece[TLS_RECORD_BYTES];
+    ssize_t n = -EAGAIN;
+
+    if (c->stream != NULL)
+        reset_on_close(c, false);
+    while (c->stays_open && c->tls != NULL && (n = tls_read(c->tls, piece, sizeof piece)) > 0)
+        buffer_put(&c->unread, piece, (size_t)n);
+    if (c->stays_open && !c->unread.failed && (n == -EAGAIN || c->unread.bytes > 0))
+        c->state = HTTP_ANSWERED;
+    else
+        linger(c, now_ns);
 }
 
 /* A reset discards what the kernel has not sent yet, so it waits for that. */
@@ -512,16 +571,17 @@ bool http_connection_work(struct http_connection *c, uint64_t now_ns)
         if (c->is_cut)
             reset_when_sent(c);
         else if (c->state == HTTP_ANSWERING)
-            linger(c, now_ns);
+            complete(c, now_ns);
     }
-    return !c->broken && !is_late(c, now_ns);
+    return !c->broken && c->state != HTTP_ANSWERED && !is_late(c, now_ns);
 }
 
 short http_connection_events(const struct http_connection *c)
 {
     const bool writes = has_output(c) || c->state == HTTP_RESETTING;
+    const short input = holds_back_input(c) ? POLLRDHUP : POLLIN;
 
-    return (short)((c->eof ? 0 : POLLIN) | (writes ? POLLOUT : 0));
+    return (short)((c->eof ? 0 : input) | (writes ? POLLOUT : 0));
 }
 
 bool http_accepts(const struct http_connection *c, const char *type)

@@ -51,14 +51,14 @@ struct http_stream {
 enum http_state {
     HTTP_READING,
     HTTP_ANSWERING,
+    HTTP_ANSWERED,  /* the answer is complete, and the connection goes back to its worker */
     HTTP_LINGERING, /* the answer is complete, and the client has to close */
     HTTP_RESETTING, /* the answer is cut, and the kernel sends the last of it */
 };
 
 /* The body of a request. It is received only if the route asks for it. */
 struct http_upload {
-    size_t bytes_max;    /* 0: the route has not asked */
-    struct buffer early; /* what was handed over beyond the room of `in` */
+    size_t bytes_max; /* 0: the route has not asked */
     struct buffer body;
     struct http_chunks chunks;
     bool is_whole;
@@ -66,8 +66,10 @@ struct http_upload {
 
 struct http_connection {
     int fd;
-    struct tls *tls; /* NULL: none */
+    struct tls *tls;       /* NULL: none */
+    struct worker *origin; /* takes the connection back; NULL: nobody does */
     enum http_state state;
+    bool stays_open;          /* after the answer, if that is complete */
     uint64_t since_ns;        /* when the state began, or output was last taken; monotonic */
     bool eof;                 /* the client sends no more */
     bool broken;              /* to be closed now */
@@ -83,7 +85,8 @@ struct http_connection {
     struct http_request request;
     struct http_upload upload;
     size_t in_bytes;
-    struct buffer out; /* it is sent from out_at on */
+    struct buffer unread; /* input beyond `in`; once the head is read, all input behind the head */
+    struct buffer out;    /* it is sent from out_at on */
     size_t out_at;
     const char *lent; /* of http_lend(): these bytes follow `out` */
     size_t lent_at, lent_bytes;
@@ -107,7 +110,7 @@ bool http_receive_body(struct http_connection *c, size_t bytes_max, uint64_t now
 /* Its `at` is NULL if no body was received. */
 struct http_text http_body(const struct http_connection *c);
 /* Makes the next piece of a stream, and sends as much as the socket takes. Returns false when the
- * connection is to be closed. */
+ * connection is to be closed, or in the state HTTP_ANSWERED. */
 bool http_connection_work(struct http_connection *c, uint64_t now_ns);
 /* Would http_connection_work() make a piece now? */
 bool http_connection_is_due(const struct http_connection *c, uint64_t now_ns);

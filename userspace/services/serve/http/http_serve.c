@@ -51,7 +51,7 @@ static void take_new(struct http_serve *s, int fd)
 
     if (e == 0 && tls != NULL)
         tls_take_strangers(tls); /* probes, and clients with a token */
-    if (e < 0 || http_serve_take(s, fd, tls, "", 0) < 0) {
+    if (e < 0 || http_serve_take(s, fd, tls, "", 0, NULL) < 0) {
         tls_free(tls);
         close(fd);
     }
@@ -137,10 +137,17 @@ static unsigned on_server_waits_for(void *arg, struct pollfd *ret)
 
 static void on_close(void *arg, void *connection, bool stopping)
 {
+    struct http_serve *s = arg;
     struct http_connection *c = connection;
 
-    ((struct http_serve *)arg)->answerer.readers -= c->stream != NULL && !c->is_scrape;
-    http_connection_close(c);
+    s->answerer.readers -= c->stream != NULL && !c->is_scrape;
+    if (c->state == HTTP_ANSWERED &&
+        s->config.give_back(c->origin, c->fd, c->tls, c->unread) == 0) {
+        c->unread = (struct buffer){};
+        http_connection_give_back(c);
+    } else {
+        http_connection_close(c);
+    }
 }
 
 static const struct loop_kind http_kind = {
@@ -213,14 +220,16 @@ void http_serve_close(struct http_serve *s)
     free(s);
 }
 
-int http_serve_take(struct http_serve *s, int fd, struct tls *tls, const void *bytes, size_t n)
+int http_serve_take(struct http_serve *s, int fd, struct tls *tls, const void *bytes, size_t n,
+                    struct worker *origin)
 {
     struct http_connection *c = NULL;
     int e;
 
     if (!loop_reserve(&s->loop))
         return -ENOSPC;
-    (void)http_connection_open(&c, fd, tls, bytes, n, clock_monotonic_ns());
+    if (http_connection_open(&c, fd, tls, bytes, n, clock_monotonic_ns()) == 0)
+        c->origin = origin;
     e = loop_take(&s->loop, fd, c);
     if (e == -ESHUTDOWN)
         http_connection_give_back(c);

@@ -4,8 +4,8 @@
  *
  * A worker accepts the connection and reads the first request's head (ingest/). A request that is
  * not for the worker is handed over with its connection, because a worker must not read the disk.
- * Each connection gets one answer, which says "Connection: close": the client's next request may be
- * one for a worker.
+ * After the answer, the connection goes back to that worker, which waits for its next request. So
+ * this server has no idle connections, and keeps nothing from one request to the next.
  *
  * route.c lists the paths, and docs/send/http-send.md describes them.
  *
@@ -21,6 +21,7 @@
 #ifndef SLUICE_SERVE_HTTP_HTTP_SERVE_H
 #define SLUICE_SERVE_HTTP_HTTP_SERVE_H
 
+#include "base/output/buffer.h"
 #include "config/config.h"
 #include "net/auth/auth.h"
 #include "net/http/http_request.h"
@@ -34,6 +35,7 @@
 
 struct bucket;
 struct http_serve;
+struct worker;
 
 /* The decision about a client. */
 struct http_access {
@@ -58,6 +60,8 @@ struct http_serve_config {
     int listener[HTTP_LISTENERS_MAX];
     unsigned listeners;
     struct tls_context *tls; /* for these; NULL: none */
+    /* As worker_take_back(). Only called with an origin that http_serve_take() got. */
+    int (*give_back)(struct worker *origin, int fd, struct tls *tls, struct buffer unread);
     /* May this client read events and figures? Fills in a zeroed struct. NULL: everybody may. */
     void (*authorize)(void *arg, const struct http_request *request, int fd, const struct tls *tls,
                       struct http_access *ret);
@@ -81,9 +85,11 @@ void http_serve_stop(struct http_serve *s);
 void http_serve_close(struct http_serve *s);
 
 /* Takes over the connection: a non-blocking socket, its TLS in memory or NULL, and what was read of
- * the request so far, decrypted, which is copied. Returns 0. After -ENOMEM, -ENOSPC
- * (too many) or -ESHUTDOWN, the caller still owns the connection. Any thread. */
-int http_serve_take(struct http_serve *s, int fd, struct tls *tls, const void *bytes, size_t n);
+ * the request so far, decrypted, which is copied. Without an origin, the connection ends with the
+ * answer. Returns 0. After -ENOMEM, -ENOSPC (too many) or -ESHUTDOWN, the caller still owns the
+ * connection. Any thread. */
+int http_serve_take(struct http_serve *s, int fd, struct tls *tls, const void *bytes, size_t n,
+                    struct worker *origin);
 
 /* The number of connections. Any thread. */
 unsigned http_serve_connections(const struct http_serve *s);
