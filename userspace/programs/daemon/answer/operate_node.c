@@ -503,6 +503,17 @@ static uint64_t on_lag(void *arg)
     return c.lag_ns;
 }
 
+static bool is_alone_and_current(void *arg)
+{
+    struct pipeline *p = arg;
+    struct cluster_status c;
+
+    if (p->config->peer.listen.port != 0)
+        return false;
+    pipeline_recent_status(p, &c);
+    return !c.is_blocked && c.state == CLUSTER_LEADER && c.lag_ns == 0;
+}
+
 void pipeline_admin_source(struct pipeline *p, struct committed *committed,
                            struct admin_source *ret)
 {
@@ -515,6 +526,7 @@ void pipeline_admin_source(struct pipeline *p, struct committed *committed,
         .ledger = pipeline_answer_ledger,
         .caps = pipeline_caps,
         .expects_other_types = pipeline_expects_other_types,
+        .is_alone_and_current = is_alone_and_current,
         .lag_ns = on_lag,
         .gaps = { pipeline_gaps_count, p },
         .bars_setting = { .read = read_bars_settings, .arg = p },

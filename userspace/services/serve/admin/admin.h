@@ -130,6 +130,9 @@ struct admin_source {
 
     /* May the name of an unknown type be meant? May be NULL. */
     bool (*expects_other_types)(void *arg);
+    /* Has the node no peers, and has it applied its whole log? Then it meets every read point. May
+     * be NULL. */
+    bool (*is_alone_and_current)(void *arg);
 
     /* From watch() on, w is woken whenever the commit index moves. 0 or a negative errno. */
     int (*watch)(void *arg, struct wake *w);

@@ -88,7 +88,7 @@ static int take_type(void *reading, const char *parameter, const char *value)
         (strcasecmp(value, "bar") == 0 || strcmp(value, EXTRA_BAR_NAME) == 0)) {
         q->types[q->types_count++] = sluice_v1_EventType_BAR;
         /* Events of an unknown type may have that name, too. */
-        if (*value == '_' || !r->with->expects_other_types ||
+        if (*value == '_' || !parameters_expect_other_types(r->with) ||
             q->types_count == COUNT_OF(q->types) || q->what == sluice_v1_QueryRequest_What_BARS)
             return 0;
     }
@@ -397,6 +397,11 @@ static int end_request(struct reading *r, uint64_t *ret_log_epoch)
     e = read_bar_zone(r) ?: COPY(r, "conditions", q->bar_conditions, r->conditions);
     wrong = bars_options_end(q);
     return e == 0 && wrong != NULL ? REFUSE(r->error, "%s", wrong) : e;
+}
+
+bool parameters_expect_other_types(const struct parameters_from *from)
+{
+    return from->expects_other_types != NULL && from->expects_other_types(from->node->arg);
 }
 
 int parameters_query(sluice_v1_QueryRequest *ret, struct watch_list *ret_watch,

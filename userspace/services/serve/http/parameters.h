@@ -43,10 +43,13 @@ struct parameters_from {
     const char *(*type_name)(unsigned type);
     uint64_t now_ns;
     enum http_format accepted;
-    bool expects_other_types;
-    const struct admin_source *node; /* has the cluster's time zone; NULL: there is none */
-    struct http_text body;           /* of a POST */
+    bool (*expects_other_types)(void *arg); /* that of `node`; NULL: none are expected */
+    const struct admin_source *node;        /* has the cluster's time zone; NULL: there is none */
+    struct http_text body;                  /* of a POST */
 };
+
+/* May the name of an unknown type be meant? This waits for the cluster thread. */
+bool parameters_expect_other_types(const struct parameters_from *from);
 
 /* How current the answer is, and how it is written. */
 struct http_output {

@@ -55,7 +55,7 @@ struct query_stream {
     uint64_t asked_ns;                       /* Unix */
     enum query_route route;
     bool is_unread;      /* the parameters are read after the barrier, which covers their names */
-    bool has_read_point; /* reach_read_point() has run */
+    bool has_read_point; /* reach_read_point() has run, or is not needed */
     bool begun;
     bool has_told_misfits;  /* in a header */
     bool missed_read_point; /* the node could not meet the request's barrier or max-lag-s */
@@ -543,14 +543,11 @@ static bool open_export(struct query_stream *q, struct http_connection *c)
 static bool read_request(struct query_stream *q, struct http_connection *c)
 {
     const struct admin_source *ask = q->source;
-    const struct parameters_from from = { c->request.query,
-                                          ask->log.type_names(ask->log.arg),
-                                          q->asked_ns,
-                                          accepted(c),
-                                          ask->expects_other_types != NULL &&
-                                              ask->expects_other_types(ask->arg),
-                                          ask,
-                                          http_body(c) };
+    const struct parameters_from from = {
+        c->request.query, ask->log.type_names(ask->log.arg), q->asked_ns,
+        accepted(c),      ask->expects_other_types,          ask,
+        http_body(c)
+    };
     sluice_v1_QueryRequest *r = &q->query.request;
     char error[PARAMETERS_ERROR_BYTES];
 
@@ -558,7 +555,7 @@ static bool read_request(struct query_stream *q, struct http_connection *c)
     if (parameters_query(r, &q->query.watch, &q->output, &from, q->route, error) < 0)
         http_refuse(c, 400, "%s", error);
     /* Where nobody expects events of unknown types, such a name is a mistake. */
-    else if (r->other_types_count > 0 && !from.expects_other_types)
+    else if (r->other_types_count > 0 && !parameters_expect_other_types(&from))
         http_refuse(c, 400, "type takes " PARAMETERS_TYPES);
     else if (r->withdrawal != 0 && !http_role_check(c, &admin_rows[ADMIN_QUERY_WITHDRAWN]))
         http_refuse(c, c->access.status, "%s", c->access.error);
@@ -631,7 +628,7 @@ static void begin_stream(struct http_answerer *a, struct http_connection *c, str
     q->task = (struct task){ .all = &a->tasks, .run = slice_run, .free = slice_free };
     q->relay = (struct relay){ .task = &q->task, .full_bytes = FULL_BYTES };
     q->stream.kind = &query_kind;
-    q->lag_ns = UINT64_MAX; /* unknown until the read point is reached */
+    q->lag_ns = q->has_read_point ? 0 : UINT64_MAX; /* unknown until the read point is reached */
     q->query.calendars = q->source->calendars;
     http_begin(c, &q->stream);
 }
@@ -671,7 +668,9 @@ static void answer(struct http_answerer *a, struct http_connection *c, enum quer
     /* The parameters of one event are those of the read point, and others are ignored. */
     q->is_unread =
         parameters_event(&q->output, c->request.query, error) == 0 && q->output.read_point.barrier;
-    if (q->is_unread || read_request(q, c))
+    q->has_read_point = q->is_unread && q->source->is_alone_and_current != NULL &&
+                        q->source->is_alone_and_current(q->source->arg);
+    if ((q->is_unread && !q->has_read_point) || read_request(q, c))
         begin_stream(a, c, q);
     else
         slice_free(&q->task);
