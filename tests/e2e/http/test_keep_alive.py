@@ -1,15 +1,20 @@
-"""test_keep_alive.py - a connection to the HTTP port stays open after a read, in plain text and over TLS.
+"""test_keep_alive.py - a connection to the HTTP port stays open after a read, in plain text and over TLS, and the
+Python package uses it again.
 """
 import contextlib
 import http.client
 import json
 import os
+import pickle
 import socket
 import ssl
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+import sluice
+from sluice._progress import Progress
 from sluice_node import WAIT_S, WORK, Node, Stream, expect, expect_equal, free_port, trade, wait_until
 
 EVENTS, READERS = 3000, 8
@@ -28,6 +33,12 @@ class Server(Node):
         with Stream(self.port) as stream:
             for first in range(0, EVENTS, 1000):
                 stream.batch([trade("feed", b"t-%d" % i, i) for i in range(first, first + 1000)])
+
+    def accepted(self):
+        return self.ledger()["streams"]["connections_accepted"]
+
+    def client(self, *others):
+        return sluice.Client("http://127.0.0.1:%d" % self.http_port, *others)
 
 
 class Link:
@@ -233,3 +244,62 @@ def test_timeout():
     with Server("brief", ingest__tcp__idle_s_max=1, ingest__tcp__frame_s_max=1) as node, Link(node) as link:
         expect_equal(link.ask(request("/health/live"))[2], None, "Connection")
         expect(link.has_ended(), "the node closes")
+
+
+def response_to(answer):
+    return answer._ask(Progress("read", False))
+
+
+def read(client, symbol="SYM1"):
+    """Reads a query's Arrow as bytes, because this Python has no pyarrow."""
+    with response_to(client.query(symbol, source="feed", columns="symbol")) as response:
+        return response.read()
+
+
+def test_python_reuses(plain):
+    """Python needs one connection for many queries and refusals, and a new one after it has left a response"""
+    before = plain.accepted()
+    with plain.client() as client:
+        first = read(client)
+        with pytest.raises(sluice.RequestError):
+            response_to(client.query(order="wrong"))
+        expect_equal(read(client, ["SYM1"] + ["X%d" % i for i in range(40)]), first, "the response to a POST")
+        wait_until(lambda: plain.accepted() == before + 1, "one connection is counted")
+        with response_to(client.query(source="feed")) as response:
+            response.read(10)
+        expect_equal([read(client), read(client)], [first] * 2, "the responses after an unread one")
+        wait_until(lambda: plain.accepted() == before + 2, "two connections are counted")
+
+
+def test_python_threads_and_forks(plain):
+    """threads, forks and copies of a client never share a connection"""
+    with plain.client() as client:
+        wanted = {symbol: read(client, symbol) for symbol in ("SYM%d" % i for i in range(4))}
+
+        def reads_rightly(symbol):
+            return all(read(client, symbol) == wanted[symbol] for _ in range(20))
+        kept = client._cluster.http.kept.idle[0].socket
+        child = os.fork()
+        if child == 0:
+            try:
+                os._exit(0 if kept.fileno() == -1 and reads_rightly("SYM0") else 1)
+            finally:
+                os._exit(2)
+        with ThreadPoolExecutor(4) as threads:
+            expect(all(threads.map(reads_rightly, wanted)), "each thread gets its own responses")
+        expect_equal(os.waitpid(child, 0)[1], 0, "the child's status")
+        expect_equal(read(pickle.loads(pickle.dumps(client))), wanted["SYM1"], "the response to a copy")
+
+
+def test_python_stale_connections(plain):
+    """without any retry, Python outlives a restart of its node, and goes to another node when it is dead"""
+    with Server("mortal") as node:
+        node.load()
+        client = sluice.Client("http://127.0.0.1:%d" % node.http_port, retry=0)
+        both = node.client("http://127.0.0.1:%d" % plain.http_port)
+        first = read(client)
+        node.stop()
+        node.start()
+        expect_equal([read(client), read(both)], [first] * 2, "the responses after a restart")
+        node.kill()
+        expect_equal(read(both), read(plain.client()), "the response of the other node")

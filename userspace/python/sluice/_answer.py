@@ -1,18 +1,18 @@
 """Asks a node over HTTP, and reads its answer as a stream of Arrow."""
-import contextlib
-import http.client
 import itertools
 import json
+import re
 import warnings
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
-from urllib.parse import urlencode
+from urllib.parse import quote_plus
 
 from ._errors import (AccessError, BarWarning, CutWarning, DateWarning, Error, GapWarning, IncompleteError,
                       MisfitWarning, RequestError, StaleWarning, UnavailableError, require)
+from ._http import Response, request
 from ._network import Address, Cluster, Patience
 from ._progress import Progress
-from ._waiting import Overdue, PatientSocket
+from ._waiting import Overdue
 
 if TYPE_CHECKING:
     import pandas
@@ -42,12 +42,17 @@ MISFITS = ("some stored events do not fit the schema of their type, so some of t
 LAG_TOLD_MS = 1000
 TARGET_BYTES_MAX = 15_000  # a node takes 16 KiB with all headers
 URL_SYMBOLS_MAX = 32  # so many fit into the 8 KiB that a proxy may take
+NEEDS_ESCAPE, FITS_NO_LINE = re.compile(r"[^A-Za-z0-9_.~-]"), re.compile(r'["\r\n]')
+
+
+def escaped(text: str) -> str:
+    return quote_plus(text) if NEEDS_ESCAPE.search(text) else text
 
 
 def with_symbols_in_body(parameters: list[tuple[str, str]]) -> tuple[list[tuple[str, str]], bytes]:
     """Moves a watch list into the body of a POST. A line of it cannot have a quote or a line break."""
     def fits_line(name: str, value: str) -> bool:
-        return name == "symbol" and not set(value) & set('"\r\n')
+        return name == "symbol" and not FITS_NO_LINE.search(value)
 
     lines = [f'"{value}"\n' for name, value in parameters if fits_line(name, value)]
     if len(lines) <= URL_SYMBOLS_MAX:
@@ -75,7 +80,7 @@ class Answer:
         self._is_limited = bool(given.keys() & {"timeout", "scan-max"})
         parameters = [("decimals", given.get("decimals", "18")), *parameters, ("format", "arrow")]
         parameters, self._body = with_symbols_in_body(parameters)
-        self._target = f"{path}?{urlencode(parameters)}"
+        self._target = path + "?" + "&".join([f"{escaped(name)}={escaped(value)}" for name, value in parameters])
         if len(self._target) > TARGET_BYTES_MAX:
             raise RequestError(f"the query is too long: its URL has {len(self._target)} bytes, and may have at most "
                                f"{TARGET_BYTES_MAX}. Give many symbols as `symbol`, and not in a pattern")
@@ -185,14 +190,14 @@ class Answer:
                     batch = _tables.with_times(batch, self._times) if self._times else batch
                     yield batch if exact else _tables.with_floats(batch)
                 response.read()  # the end of HTTP's own framing
-            except (OSError, Overdue, http.client.HTTPException, pyarrow.ArrowInvalid) as e:
+            except (OSError, Overdue, pyarrow.ArrowInvalid) as e:
                 self._cluster.http.leave(self._asked)
                 error = IncompleteError(f"the answer broke off after {rows:,} rows ({e}). The node may have stopped, "
                                         "or the query has reached its timeout or scan_max")
                 error._broke_off = True
                 raise error from None
 
-    def _ask(self, progress: Progress) -> http.client.HTTPResponse:
+    def _ask(self, progress: Progress) -> Response:
         patience = Patience(self._cluster.http, min(self._cluster.retry, self._cluster.timeout))
         while True:
             try:
@@ -203,26 +208,14 @@ class Answer:
                 progress.update(0, f"waiting: {e}")
                 patience.wait(e)
 
-    def _ask_at(self, address: Address, progress: Progress) -> http.client.HTTPResponse:
-        token = self._cluster.token(address)
-        connection = http.client.HTTPConnection(address.host, address.port)
-        with contextlib.ExitStack() as cleanup:
-            connection.sock = cleanup.enter_context(self._cluster.connect(address, by_role=False))
-            try:
-                connection.request("POST" if self._body else "GET", self._target, self._body or None,
-                                   {"Authorization": "Bearer " + token} if token else {})
-                patient: Any = PatientSocket(self._cluster, address, connection.sock, self._query_s,
-                                             lambda: progress.update(progress.rows, "waiting for the node"))
-                response = http.client.HTTPResponse(patient)
-                response.begin()
-                if response.status == 200:
-                    self._asked = address
-                    cleanup.pop_all()  # the response closes the socket
-                    return response
-                with response:
-                    message = response.read(1 << 16).decode(errors="replace")
-            except http.client.HTTPException as e:
-                raise ConnectionError(f"no answer in HTTP ({e!r}); is the port right, and http or https?") from None
+    def _ask_at(self, address: Address, progress: Progress) -> Response:
+        response = request(self._cluster, address, self._target, self._body, self._query_s,
+                           lambda: progress.update(progress.rows, "waiting for the node"))
+        if response.status == 200:
+            self._asked = address
+            return response
+        with response:
+            message = response.read(1 << 16).decode(errors="replace")
         try:
             message = json.loads(message)["error"]
         except (ValueError, LookupError, TypeError):
@@ -250,7 +243,7 @@ def cluster_zone(cluster: Cluster, time: str) -> str:
     try:
         with Progress("read", False) as progress, answer._ask(progress) as response:
             settings = {line["key"]: line["value"] for line in json.load(response)["settings"]}
-    except (Error, OSError, http.client.HTTPException) as e:
+    except (Error, OSError) as e:
         raise RequestError(f"{refusal}, because the cluster's time.zone cannot be read over HTTP: {e}") from None
     if not settings["time.zone"]:
         raise RequestError(f"{refusal}, or choose the cluster's zone with `sluice config set time.zone ZONE`")
@@ -279,7 +272,7 @@ class Body:
     """A response as a file for Arrow, which would take the end of the file for the end of the stream."""
     closed = False
 
-    def __init__(self, response: http.client.HTTPResponse) -> None:
+    def __init__(self, response: Response) -> None:
         self.response = response
 
     def read(self, size: int) -> Any:

@@ -97,10 +97,12 @@ class Client:
         self._progress = progress
 
     def close(self) -> None:
-        """Closes the connections that are kept for the next `send`. The client stays usable."""
+        """Closes the connections that are kept for the next call. The client stays usable."""
         self._pool.close()
+        self._cluster.http.kept.close()
 
-    __del__ = close
+    def __del__(self) -> None:
+        self._pool.close()
 
     def __getstate__(self) -> dict[str, Any]:
         return vars(self) | {"_pool": Pool(), "_couriers": {}}

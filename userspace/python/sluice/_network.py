@@ -13,7 +13,7 @@ import socket
 import ssl
 import time
 import weakref
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Any, NamedTuple, TypeVar
 from urllib.parse import urlsplit
 
@@ -42,6 +42,7 @@ TOKEN_EXPIRED = 21  # a new connection may have a new token, so this is final on
 REFUSALS = (AccessError, TLSError)  # of credentials
 TYPES_FRESH_S = 1.0  # an unknown type makes the client ask a node at most so often
 REUSE_S = 10.0  # a connection is kept no longer, so that it learns of new types and tokens
+KEPT_MAX = 16  # idle HTTP connections
 
 
 class EarlyTimeout(TimeoutError):
@@ -69,6 +70,51 @@ class Address(NamedTuple):
             return self.host == "localhost"
 
 
+class HttpConnection:
+    def __init__(self, server: Address, connected: socket.socket) -> None:
+        self.server, self.socket, self.opened = server, connected, time.monotonic()
+
+    def close(self) -> None:
+        self.socket.close()
+
+
+class KeptConnections:
+    """The idle HTTP connections of a client. Any thread may use it, and a fork or a pickle takes none along."""
+
+    def __init__(self) -> None:
+        self.idle: list[HttpConnection] = []  # pop() and append() are atomic, and a fork could inherit a held lock
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return KeptConnections, ()
+
+    def server(self) -> Address | None:
+        """That of the latest connection, if it is young enough for another request."""
+        return next((c.server for c in self.idle[-1:] if time.monotonic() - c.opened <= REUSE_S), None)
+
+    def get(self, server: Address | None) -> HttpConnection | None:
+        """Closes the connections that it passes over."""
+        with contextlib.suppress(IndexError):
+            while True:
+                kept = self.idle.pop()
+                connections.discard(kept)
+                if kept.server == server and time.monotonic() - kept.opened <= REUSE_S:
+                    return kept
+                kept.close()
+        return None
+
+    def put(self, used: HttpConnection) -> None:
+        if len(self.idle) < KEPT_MAX:
+            connections.add(used)
+            self.idle.append(used)
+        else:
+            used.close()
+
+    def close(self) -> None:
+        self.get(None)
+
+    __del__ = close
+
+
 class Port:
     """One port of all nodes. The first address is the one in use."""
 
@@ -77,20 +123,29 @@ class Port:
         self.has_answered = False
         self.has_warned = False  # of refused credentials, since the last success
         self.left: list[Address] = []  # the servers that have failed, the latest one last
+        self.kept = KeptConnections()
 
     def leave(self, address: Address) -> None:
+        self.kept.close()
         self.addresses = sorted(self.addresses, key=address._replace(ip="", has_others=False).__eq__)
         self.left = [a for a in self.left[-LEFT_MAX:] if a != address] + [address]
 
-    def any_server(self, address: Address, attempt: Callable[[Address], T]) -> T:
-        """Tries each IP address of a name, because one that takes connections may still be stuck."""
+    def servers(self, address: Address) -> Iterator[Address]:
+        """The IP addresses of a name, the best one first. The name is not resolved while a kept connection works."""
+        kept = self.kept.server()
+        if kept and kept._replace(ip="", has_others=False) == address:
+            yield kept
         servers = [address._replace(ip=socket.getnameinfo(found[4], socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0])
                    for found in socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)]
         has_others = len(self.addresses) > 1 or len(set(servers)) > 1
         servers = [server._replace(has_others=has_others) for server in servers]
         turn = {server: n for n, server in enumerate(self.left)}
+        yield from sorted((s for s in dict.fromkeys(servers) if s != kept), key=lambda s: turn.get(s, -1))
+
+    def any_server(self, address: Address, attempt: Callable[[Address], T]) -> T:
+        """Tries each IP address of a name, because one that takes connections may still be stuck."""
         failures: list[Exception] = []
-        for server in sorted(dict.fromkeys(servers), key=lambda s: turn.get(s, -1)):
+        for server in self.servers(address):
             try:
                 return attempt(server)
             except (OSError, AccessError, TLSError) as e:
@@ -387,9 +442,7 @@ class Connection:
                 del self.output[:self.socket.send(self.output)]
 
     def limit_retransmission(self, seconds: float) -> None:
-        """On Linux, breaks the connection if the node's machine does not confirm output for so long."""
-        with contextlib.suppress(AttributeError, OSError):
-            self.socket.setsockopt(socket.IPPROTO_TCP, getattr(socket, "TCP_USER_TIMEOUT"), int(seconds * 1000))
+        limit_retransmission(self.socket, seconds)
 
     def is_broken(self) -> bool:
         """Has the connection been reset, or timed out? Reading would tell only after all buffered input."""
@@ -455,6 +508,12 @@ class Connection:
             self.silent_s = 0.0
 
 
+def limit_retransmission(connected: socket.socket, seconds: float) -> None:
+    """On Linux, breaks the connection if the node's machine does not confirm output for so long. 0: the default."""
+    with contextlib.suppress(AttributeError, OSError):
+        connected.setsockopt(socket.IPPROTO_TCP, getattr(socket, "TCP_USER_TIMEOUT"), int(seconds * 1000))
+
+
 def close_inherited() -> None:
     """Closes a forked child's copies. They would keep a crashed parent's connections open, and its shares held."""
     for connection in list(connections):
@@ -465,7 +524,7 @@ def close_inherited() -> None:
 
 # A sending thread would import this codec at its first connect. A child that is forked meanwhile could never import it.
 codecs.lookup("idna")
-connections: weakref.WeakSet[Connection] = weakref.WeakSet()
+connections: weakref.WeakSet[Connection | HttpConnection] = weakref.WeakSet()
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=close_inherited)
 

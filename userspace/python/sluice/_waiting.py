@@ -16,8 +16,15 @@ class Overdue(Exception):
     """The node responds to probes, but has not ended the query at its timeout."""
 
 
+def keep_alive(connected: socket.socket) -> None:
+    connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for name, seconds in KEEP_ALIVE.items():
+        if hasattr(socket, name):
+            connected.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), seconds)
+
+
 class PatientSocket(io.RawIOBase):
-    """A socket for http.client. While the node is silent, a second connection probes its health."""
+    """Reads a borrowed socket. While the node is silent, a second connection probes its health."""
 
     def __init__(self, cluster: Cluster, address: Address, connected: socket.socket, query_s: float,
                  on_tick: Callable[[], None]) -> None:
@@ -25,20 +32,9 @@ class PatientSocket(io.RawIOBase):
         self.socket = connected
         self.probe_after_s = min(PROBE_AFTER_S, cluster.timeout)
         connected.settimeout(min(TICK_S, self.probe_after_s))
-        connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        for name, seconds in KEEP_ALIVE.items():
-            if hasattr(socket, name):
-                connected.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), seconds)
-
-    def makefile(self, _mode: str) -> io.BufferedReader:
-        return io.BufferedReader(self)
 
     def readable(self) -> bool:
         return True
-
-    def close(self) -> None:
-        self.socket.close()
-        super().close()
 
     def readinto(self, buffer: Any) -> int:
         begun = alive = time.monotonic()
