@@ -35,7 +35,22 @@ struct field {
     const uint8_t *text[ROWS];
 };
 
+/* Fields without a vector, as they follow the detail. */
+static const struct rest {
+    uint32_t fields;
+    const char *bytes;
+} rests[] = {
+    { 0, "" },
+    { EVENT_TOP_BIT(10), "\x52\x06\x0a\x01k\x12\x01v" },
+    { EVENT_TOP_BIT(10), "\x52\x06\x0a\x01k\x12\x01,\x52\x03\x0a\x01=\x52\x06\x0a\x01k\x12\x01\"" },
+    { EVENT_TOP_BIT(11), "\x5a\x19ghijklmnopqrstuvwxyzghijk" },
+    { EVENT_TOP_BIT(12), "\x62\x0c\x0a\x08{\"a\": 1}\x28\x01" },
+    { EVENT_TOP_BIT(12), "\x60\x07" }, /* a number there is the producer's own */
+    { EVENT_TOP_BIT(0), "\xa0\x06\x07" },
+};
+
 struct made {
+    const struct rest *rest[ROWS];
     uint8_t type;
     uint32_t rows;
     struct field top[EVENT_NUMBERS], detail[EVENT_NUMBERS];
@@ -106,6 +121,9 @@ static void make(struct round *r, struct made *m, uint8_t type, uint32_t rows)
 {
     m->type = type;
     m->rows = rows;
+    for (uint32_t row = 0; row < rows; row++)
+        m->rest[row] =
+            &rests[r->odd_one_in > 0 && below(r, r->odd_one_in) == 0 ? below(r, COUNT(rests)) : 0];
     for (unsigned n = 0; n < EVENT_NUMBERS; n++) {
         for (uint32_t row = 0; row < rows; row++) {
             make_value(r, &m->top[n], row, of_top[n]);
@@ -141,6 +159,8 @@ static struct event_out encode(uint8_t to[1024], const struct made *m, uint32_t 
 
     end = wire_put_varint(put_fields(end, m->top, of_top, row, set), tag << 3 | WIRE_LENGTH);
     end = mempcpy(wire_put_varint(end, bytes), detail, bytes);
+    if ((m->rest[row]->fields & set) != 0)
+        end = mempcpy(end, m->rest[row]->bytes, strlen(m->rest[row]->bytes));
     return (struct event_out){ .event = to, .event_bytes = (uint32_t)(end - to) };
 }
 
@@ -176,12 +196,13 @@ static void enrich(struct event_out *event, uint32_t row)
         event_out_add_risk(event, (unsigned)l.score);
 }
 
-static int restore(const struct event_vectors *v, uint32_t row, const uint8_t **ret)
+static int restore(const struct event_vectors *v, uint32_t row, uint32_t fields,
+                   const uint8_t **ret)
 {
     static uint8_t bytes[1024];
 
     *ret = bytes;
-    return (int)encode(bytes, v->restore_arg, row, EVERY_BIT).event_bytes;
+    return (int)encode(bytes, v->restore_arg, row, fields).event_bytes;
 }
 
 static int add_events(struct export *x, const struct round *r, bool has_quotes, uint32_t set)
@@ -227,6 +248,7 @@ static uint32_t fields_of(const struct export *x) { return export_fields(x) ?: E
 static int add_vectors(struct export *x, struct round *r, bool has_quotes)
 {
     static struct enrichment_rows enrichment;
+    uint32_t rest[ROWS];
     struct event_vectors events = vectors_of(&r->events, fields_of(x));
     const struct event_vectors quotes = vectors_of(&r->quotes, fields_of(x));
 
@@ -234,7 +256,9 @@ static int add_vectors(struct export *x, struct round *r, bool has_quotes)
         const struct logged l = logged_of(row);
 
         event_out_make_row(&enrichment, row, &l.record, &l.header, &l.desc, row, l.score);
+        rest[row] = r->events.rest[row]->fields & fields_of(x);
     }
+    events.rest = r->odd_one_in > 0 ? rest : NULL;
     if ((fields_of(x) & EVENT_ENRICHMENT) != 0)
         event_out_lend_rows(&enrichment, &events);
     events.restore = restore;

@@ -437,7 +437,7 @@ uint32_t event_member_fields(unsigned member)
         return EVENT_ENRICHMENT |
                (m->kind == KIND_LATENCY ? EVENT_TOP_BIT(sluice_v1_Event_timestamp_ns_tag) : 0);
     if (m->top != 0)
-        return EVENT_TOP_BIT(m->top);
+        return m->kind == KIND_RAW_BASE64 ? EVENT_ALL_FIELDS : EVENT_TOP_BIT(m->top);
     if (m->custom == sluice_v1_Custom_body_tag)
         return EVENT_BODY_FIELDS;
     return detail_fields(m, sluice_v1_Event_trade_tag, m->trade) |

@@ -295,41 +295,51 @@ static int csv_event(struct rows *r, struct event_view views[2])
     return e;
 }
 
-/* As in the whole event, a member without a value is left out. */
+/* As in the whole event, a member without a value is left out. Any other ends with a comma. */
+static int json_cell(struct rows *r, struct event_view *view, unsigned column)
+{
+    const struct schema_field *f = r->columns.field[column];
+    const struct body_node node =
+        f != NULL ? event_message_field(view, f) : (struct body_node){ 0 };
+    char *to = buffer_room(r->out, ROWS_CELL_BYTES + EVENT_JSON_BYTES_MAX);
+    ssize_t n = 0;
+
+    if (to == NULL)
+        return -ENOMEM;
+    to = rows_put_key(to, &r->key[column]);
+    if (f == NULL)
+        n = event_member_put(to, EVENT_JSON_BYTES_MAX, view, r->columns.at[column] % ROWS_OF_QUOTE);
+    if (n <= 0 && node.field == NULL)
+        return (int)n;
+    r->out->bytes = (size_t)(to + n - r->out->at);
+    if (node.field != NULL)
+        body_append_json(r->out, node, view->times_in_ms);
+    add_char(r, ',');
+    return 0;
+}
+
 static int json_chosen(struct rows *r, struct event_view views[2])
 {
-    bool is_first = true;
+    int e = 0;
 
     add_char(r, '{');
-    for (unsigned i = 0; i < r->columns.n; i++) {
-        const unsigned at = r->columns.at[i];
-        char *to = buffer_room(r->out, ROWS_CELL_BYTES + EVENT_JSON_BYTES_MAX);
+    const size_t begin = r->out->bytes;
 
-        if (to == NULL)
-            return -ENOMEM;
-        *to = ',';
-        to = rows_put_key(to + !is_first, &r->key[i]);
-        if (r->columns.field[i] != NULL) {
-            const struct body_node node = event_message_field(&views[0], r->columns.field[i]);
-
-            if (node.field == NULL)
-                continue;
-            r->out->bytes = (size_t)(to - r->out->at);
-            body_append_json(r->out, node, views[0].times_in_ms);
-            is_first = false;
-            continue;
-        }
-        const ssize_t n = event_member_put(to, EVENT_JSON_BYTES_MAX, &views[at / ROWS_OF_QUOTE],
-                                           at % ROWS_OF_QUOTE);
-
-        if (n < 0)
-            return (int)n;
-        if (n > 0)
-            r->out->bytes = (size_t)(to + n - r->out->at);
-        is_first &= n == 0;
-    }
+    for (unsigned i = 0; e == 0 && i < r->columns.n; i++)
+        e = json_cell(r, &views[r->columns.at[i] / ROWS_OF_QUOTE], i);
+    r->out->bytes -= r->out->bytes > begin; /* the last comma */
     add_char(r, '}');
-    return 0;
+    return e;
+}
+
+int rows_add_member(struct rows *r, struct event_view *view, unsigned column)
+{
+    if (rows_are_json(r))
+        return json_cell(r, view, column);
+    const int e = csv_cell(r, view, r->columns.at[column]);
+
+    add_char(r, ',');
+    return e;
 }
 
 static int json_whole(struct rows *r, struct event_view *view)
@@ -370,8 +380,7 @@ uint32_t rows_fields_of(const struct schema_field *f)
 {
     if (f->parent == NULL)
         return EVENT_BODY_FIELDS;
-    return EVENT_BODY_BIT(schema_top(f)->number) |
-           (schema_is_scalar(f) ? 0 : EVENT_DETAIL_BIT(sluice_v1_Custom_body_tag));
+    return EVENT_BODY_BIT(schema_top(f)->number) | (schema_is_scalar(f) ? 0 : EVENT_BODY);
 }
 
 uint32_t rows_fields(const struct rows *r)

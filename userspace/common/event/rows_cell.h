@@ -43,6 +43,12 @@ static inline char *rows_put_separator(char *to, struct rows *r)
 /* Writes untrusted text. ROWS_CSV makes a spreadsheet show it, and not compute it. */
 char *rows_put_text(char *to, const struct rows *r, const char *text, size_t bytes);
 
+struct event_view;
+
+/* Appends the cell of a chosen member to r->out, for which it makes room. A comma follows the cell,
+ * unless JSON leaves it out. Returns 0 or an error. */
+int rows_add_member(struct rows *r, struct event_view *view, unsigned column);
+
 /* Writes a scalar of a schema. In CSV, an empty text has quotes, since it is a value. */
 static inline char *rows_put_value(char *to, const struct rows *r, struct value v)
 {

@@ -2,7 +2,8 @@
  * rows_vectors.c - writes vectors of events as the lines that rows.c makes of events.
  *
  * It first finds the vectors of each column, and makes room for all rows. The loop over the rows
- * then has no call and no check for room, except for a text that needs quotes or escapes.
+ * then has no call and no check for room, except for a text that needs quotes or escapes, and for
+ * a cell without a vector, which rows.c writes from the restored fields.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -20,6 +21,7 @@ struct cell {
     enum kind kind;
     const uint64_t *number; /* NULL: no row has a value */
     const uint8_t *const *text;
+    uint32_t rest; /* without a vector: the fields of which a row needs one to have a value */
     const uint64_t *scale;
     const uint64_t *pair;             /* if not NULL, a 0 is no value where this is 0, too */
     const uint64_t *quote_time;       /* if not NULL, a row has no value where this is 0 */
@@ -44,6 +46,8 @@ static void find_cell(struct cell *c, const struct event_vectors *events, unsign
 
     assert(m->enrichment == 0);
     *c = (struct cell){ .kind = m->kind, .second = UINT64_MAX };
+    if (in == events && events->rest != NULL)
+        c->rest = event_member_fields(at) & EVENT_REST_FIELDS;
     if (in == NULL || number == 0 ||
         ((m->top != 0 || !is_own) && !event_member_has_vector(m, is_trade)))
         return;
@@ -217,51 +221,85 @@ INLINE char *put_value(char *to, const struct rows *r, struct cell *c, uint32_t 
     return quoted(to, stpcpy(to + is_json, c->words[c->kind == KIND_SIDE ? n - 1 : 0]), is_json);
 }
 
+/* The rows that are being written. */
+struct writing {
+    const struct event_vectors *events;
+    size_t room; /* for all their cells that have vectors */
+    int error;
+};
+
+/* The buffer may move. Returns NULL after an error. */
+__attribute__((noinline)) static char *put_restored(char *to, struct rows *r, struct writing *w,
+                                                    uint32_t i, unsigned column)
+{
+    const uint32_t fields = event_member_fields(r->columns.at[column]);
+    const uint8_t *event;
+    const int bytes = w->events->restore(w->events, i, fields, &event);
+    struct event_view view;
+
+    r->out->bytes = (size_t)(to - r->out->at);
+    w->error = bytes < 0 ? bytes
+                         : event_view_init(&view, event, (size_t)bytes, NULL, 0, NULL)
+                               ?: rows_add_member(r, &view, column);
+    if (w->error == 0 && (to = buffer_room(r->out, w->room)) == NULL)
+        w->error = -ENOMEM;
+    return w->error == 0 ? to : NULL;
+}
+
 /* Each cell ends with a comma, and the row's end replaces the last one. */
-INLINE char *put_row(char *to, struct rows *r, struct cell *cell, uint32_t i, bool is_json)
+INLINE char *put_row(char *to, struct rows *r, struct writing *w, struct cell *cell, uint32_t i,
+                     bool is_json)
 {
     const unsigned columns = r->columns.n;
+    const uint32_t rest = w->events->rest != NULL ? w->events->rest[i] : 0;
 
     if (is_json) {
         to = rows_put_separator(to, r);
         *to++ = '{';
     }
-    const char *const begin = to;
+    const ptrdiff_t begin = to - r->out->at;
 
-    for (unsigned k = 0; k < columns; k++) {
-        if (has_value(&cell[k], i))
+    for (unsigned k = 0; to != NULL && k < columns; k++) {
+        if (has_value(&cell[k], i)) {
             to = put_value(is_json ? rows_put_key(to, &r->key[k]) : to, r, &cell[k], i, is_json);
-        else if (is_json)
-            continue;
-        if (to == NULL)
-            return NULL;
-        *to++ = ',';
+            if (to != NULL)
+                *to++ = ',';
+        } else if ((cell[k].rest & rest) != 0) {
+            to = put_restored(to, r, w, i, k);
+        } else if (!is_json) {
+            *to++ = ',';
+        }
     }
-    to -= to > begin;
+    if (to == NULL)
+        return NULL;
+    to -= to > r->out->at + begin;
     if (is_json)
         *to++ = '}';
-    else if (to == begin) /* programs skip an empty line */
+    else if (to == r->out->at + begin) /* programs skip an empty line */
         to = stpcpy(to, "\"\"");
     *to++ = '\n';
     return to;
 }
 
-static int put_rows(struct rows *r, struct cell *cell, uint32_t rows)
+static int put_rows(struct rows *r, struct cell *cell, const struct event_vectors *events)
 {
     const bool is_json = rows_are_json(r);
-    size_t room = 0;
+    const uint32_t rows = events->rows;
+    struct writing w = { .events = events };
     char *to;
 
     for (unsigned k = 0; k < r->columns.n; k++)
-        room += room_for(&cell[k], rows) + (size_t)rows * r->key[k].bytes;
-    to = buffer_room(r->out, room);
+        w.room += room_for(&cell[k], rows) + (size_t)rows * r->key[k].bytes;
+    to = buffer_room(r->out, w.room);
     if (to == NULL)
         return -ENOMEM;
     for (uint32_t i = 0; i < rows; i++) {
-        to = is_json ? put_row(to, r, cell, i, true) : put_row(to, r, cell, i, false);
+        const size_t begin = r->out->bytes;
+
+        to = is_json ? put_row(to, r, &w, cell, i, true) : put_row(to, r, &w, cell, i, false);
+        r->out->bytes = to != NULL ? (size_t)(to - r->out->at) : begin;
         if (to == NULL)
-            return -EBADMSG;
-        r->out->bytes = (size_t)(to - r->out->at);
+            return w.error ?: -EBADMSG;
     }
     return 0;
 }
@@ -279,7 +317,7 @@ int rows_vectors(struct rows *r, const struct event_vectors *events)
         else
             find_cell(&cell[found], events, r->columns.at[found]);
     }
-    e = e ?: put_rows(r, cell, events->rows);
+    e = e ?: put_rows(r, cell, events);
     while (found > 0)
         free(cell[--found].value);
     return e;

@@ -176,7 +176,7 @@ static uint32_t fields_of(const struct making *m)
     const sluice_v1_QueryRequest_Price price = m->request->bar_price;
 
     if (price == sluice_v1_QueryRequest_Price_TRADED)
-        return TRADE_TEXTS | TRADE_NUMBERS;
+        return TRADE_TEXTS | TRADE_NUMBERS | SCAN_ATTRIBUTES; /* for unread_check() */
     return (m->calendars != NULL && m->calendar == NULL ? QUOTE_TEXTS : QUOTE_BIT(currency)) |
            QUOTE_BIT(price_scale) | QUOTE_BIT(sequence) |
            (price != sluice_v1_QueryRequest_Price_ASK ? QUOTE_BIT(bid_price) | QUOTE_BIT(bid_size)

@@ -42,7 +42,7 @@ static inline bool tick_row_is_simple(const struct changes *changes, const struc
 {
     const uint8_t wanted = ROW_IS_PLAIN | ROW_MATCHES;
 
-    return (row->flags & wanted) == wanted &&
+    return (row->flags & (wanted | ROW_HAS_ATTRIBUTES)) == wanted &&
            (changes->n == 0 || !amendments_change_row(changes, s, row));
 }
 

@@ -55,6 +55,12 @@ static bool is_known(const struct stripe_column *c)
            scan_kind(message, c->field) == c->kind && c->kind != SCAN_NO_KIND;
 }
 
+/* A stored event with the number of the enrichment has the bit of the producer's fields. */
+static bool is_rest(const struct stripe_column *c)
+{
+    return (c->bit & EVENT_REST_FIELDS) != 0 && c->field != sluice_v1_Event_enrichment_tag;
+}
+
 static void find_columns(struct scan *s)
 {
     const struct stripe *t = s->stripe;
@@ -203,11 +209,14 @@ static void use_type(struct scanning *g, uint8_t type)
 
         for (unsigned k = 0; is_plain && k < l->steps; k++)
             is_plain = l->step[k] < STRIPE_FIELDS || is_known(&t->column[l->step[k]]) ||
+                       is_rest(&t->column[l->step[k]]) ||
                        (schema != NULL && t->column[l->step[k]].detail == STRIPE_IN_BODY);
         is_plain = is_plain && (schema == NULL || scan_body_fits(t, l, schema));
-        g->layout_flags[i] = (is_plain ? ROW_IS_PLAIN : 0) |
-                             (has_id || i == STRIPE_KEPT_WHOLE ? ROW_HAS_TRADE_ID : 0) |
-                             (g->query->match == NULL ? ROW_MATCHES : 0);
+        g->layout_flags[i] =
+            (is_plain ? ROW_IS_PLAIN : 0) |
+            ((l->fields & g->scan->wish.fields & SCAN_ATTRIBUTES) != 0 ? ROW_HAS_ATTRIBUTES : 0) |
+            (has_id || i == STRIPE_KEPT_WHOLE ? ROW_HAS_TRADE_ID : 0) |
+            (g->query->match == NULL ? ROW_MATCHES : 0);
     }
 }
 

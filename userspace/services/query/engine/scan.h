@@ -19,7 +19,10 @@ enum {
     ROW_HAS_TRADE_ID = 2, /* so a cancel or correction may name it */
     ROW_MATCHES = 4,      /* with neither of these two, the query's match() has to be asked */
     ROW_MATCHES_NOT = 8,
+    ROW_HAS_ATTRIBUTES = 16, /* or `extra`, of a plain row whose reader has named them */
 };
+
+#define SCAN_ATTRIBUTES (EVENT_TOP_BIT(10) | EVENT_TOP_BIT(12)) /* the fields of that flag */
 
 struct scan_row {
     uint64_t time_ns;

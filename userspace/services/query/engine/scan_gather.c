@@ -21,6 +21,7 @@ struct gathered_field {
 
 struct scan_gathered {
     struct gathered_field top[EVENT_NUMBERS], detail[EVENT_NUMBERS];
+    struct buffer rest; /* as of struct event_vectors, or empty */
     uint8_t type;
 };
 
@@ -52,12 +53,15 @@ unsigned scan_kind(enum scan_message message, unsigned field)
 
 void scan_gathered_free(struct scan_gathered *g)
 {
-    for (unsigned i = 0; g != NULL && i < EVENT_NUMBERS; i++) {
+    if (g == NULL)
+        return;
+    for (unsigned i = 0; i < EVENT_NUMBERS; i++) {
         free(g->top[i].number);
         free(g->top[i].text);
         free(g->detail[i].number);
         free(g->detail[i].text);
     }
+    buffer_fini(&g->rest);
     free(g);
 }
 
@@ -142,6 +146,26 @@ static int gather_top(const struct scan *s, unsigned field, struct gathered_fiel
     return 0;
 }
 
+static int gather_rest(const struct scan *s, struct buffer *to)
+{
+    const struct stripe *t = s->stripe;
+    const uint32_t named = s->wish.vector_fields & EVENT_REST_FIELDS;
+    uint32_t any = 0, *rest;
+
+    for (unsigned column = STRIPE_FIELDS; column < t->columns; column++)
+        any |= t->column[column].bit & named;
+    to->bytes = 0;
+    if (any == 0)
+        return 0;
+    if ((rest = buffer_room(to, s->rows * sizeof *rest)) == NULL)
+        return -ENOMEM;
+    for (const struct scan_row *row = s->row; row < s->row + s->rows; row++)
+        *rest++ =
+            t->layout[stripe_value(&s->vector[row->chunk][STRIPE_LAYOUT], row->row)].fields & named;
+    to->bytes = s->rows * sizeof *rest;
+    return 0;
+}
+
 int scan_gather(struct scan *s)
 {
     const uint32_t fields = s->wish.vector_fields;
@@ -168,7 +192,7 @@ int scan_gather(struct scan *s)
         if (e == 0 && g->detail[i].is_wanted)
             e = gather_column(s, s->column[message][i], &g->detail[i]);
     }
-    return e;
+    return e ?: gather_rest(s, &g->rest);
 }
 
 static struct event_vector vector_of(const struct gathered_field *f, size_t first)
@@ -187,6 +211,8 @@ void scan_vectors(const struct scan *s, const struct scan_row *row, uint32_t n,
     ret->rows = n;
     ret->type = g->type;
     ret->own_name = s->schema != NULL ? schema_name(s->schema) : NULL;
+    ret->schema = s->schema;
+    ret->rest = g->rest.bytes > 0 ? (const uint32_t *)g->rest.data + (row - s->row) : NULL;
     ret->quote = NULL;
     for (unsigned i = 0; i < EVENT_NUMBERS; i++) {
         ret->top[i] = vector_of(&g->top[i], (size_t)(row - s->row));

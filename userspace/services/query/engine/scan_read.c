@@ -172,15 +172,24 @@ static uint32_t count_plain(const struct scan *s, const struct scan_row *row, ui
     return i;
 }
 
-static int restore_vector_row(const struct event_vectors *v, uint32_t row, const uint8_t **ret)
+static int restore_vector_row(const struct event_vectors *v, uint32_t i, uint32_t fields,
+                              const uint8_t **ret)
 {
     struct scan *s = v->restore_arg;
-    struct restored x;
-    const int e = restore(s, s->vector_row + row, &x);
+    const struct scan_row *row = s->vector_row + i;
 
-    assert(row < v->rows && (s->fields & EVENT_ALL_FIELDS) == EVENT_ALL_FIELDS);
+    assert(i < v->rows && (fields & ~s->fields) == 0);
     *ret = s->event.data;
-    return e ?: x.bytes;
+    return stripe_restore_event(s->reader, row->chunk, row->row, row->symbol, fields,
+                                s->event.data);
+}
+
+static int restore_vector_event(const struct event_vectors *v, uint32_t i, struct event_out *ret)
+{
+    struct scan *s = v->restore_arg;
+
+    assert(i < v->rows);
+    return scan_event(s, s->vector_row + i, ret);
 }
 
 static void give_body_cells(const struct event_vectors *v, const struct schema_field *f,
@@ -218,6 +227,7 @@ static int add_enrichment(struct scan *s, const struct scan_row *row, struct eve
 int scan_give(struct scan *s, const struct scan_row *row, uint32_t n, struct query_reader *to)
 {
     struct event_vectors vectors = { .restore = restore_vector_row,
+                                     .event = restore_vector_event,
                                      .restore_arg = s,
                                      .body = give_body_cells };
     struct event_out event;

@@ -109,8 +109,8 @@ static void add_field(struct buffer *context, struct keys *keys, const struct pa
     }
 }
 
-/* A pattern cannot tell an absent field from one that is 0 or empty, unless a schema makes that
- * difference. Only then do layouts matter, and their numbers hold only within a stripe. */
+/* A pattern cannot tell an absent field from one that is 0 or empty, unless the field has no vector
+ * or a schema makes that difference. Only then do layouts matter, and their numbers hold only within a stripe. */
 static void add_columns(struct buffer *context, struct keys *keys, const struct scan *s,
                         unsigned chunk, uint32_t fields, const struct bands *without)
 {
@@ -131,6 +131,7 @@ static void add_columns(struct buffer *context, struct keys *keys, const struct 
 
         if ((c->bit & fields) == 0)
             continue;
+        needs_layout |= (c->bit & EVENT_REST_FIELDS) != 0;
         if (c->detail == STRIPE_IN_BODY && !reads_all) {
             const struct schema_field *f =
                 schema != NULL ? schema_numbered(schema->field, c->field) : NULL;

@@ -3,12 +3,14 @@
  *
  * A tight loop writes a column's values behind its last row, as if all of them were usual. If one
  * has to be rounded, mended or left out, the step of event_batch.c is taken for each row instead.
+ * That file also fills the cells that have no vector, such as attributes, from restored fields.
  */
 #include <errno.h>
 #include <sys/param.h>
 
 #include "base/decimal.h"
 #include "base/protobuf/event_known.h"
+#include "event/event_private.h"
 #include "event/rows.h"
 #include "proto/event.pb.h"
 #include "table/columns/event_steps.h"
@@ -21,7 +23,8 @@ struct adding {
     uint32_t from, n; /* in the vectors */
     uint32_t row;     /* the first one's, in the batch */
     bool is_rounded[EVENT_BATCH_VECTOR_ROWS], is_changed[EVENT_BATCH_VECTOR_ROWS];
-    bool has_unusual; /* take_each_row() was called */
+    bool has_own_fields[EVENT_BATCH_VECTOR_ROWS];
+    bool has_unusual; /* one of those may be true */
 };
 
 /* A step's input, from the first row that is added. */
@@ -218,7 +221,7 @@ static void put_type(const struct adding *a, const struct step *s,
         (void)event_put_word(v, a->row + i, a->batch->word[s->column], events->type);
 }
 
-/* Vectors have neither the other parts of an event, nor what cancels or corrects a trade. */
+/* No row cancels or corrects a trade. */
 static bool has_vector(enum part part, const struct step *s)
 {
     return part == PART_EVENT ? s->field <= sluice_v1_Event_symbol_tag
@@ -262,6 +265,36 @@ static void take_steps(struct adding *a, enum part part, const struct event_vect
     }
 }
 
+/* Fills the cells without a vector, in the rows that have their fields. */
+static int take_rest(struct adding *a, const struct event_vectors *events)
+{
+    const uint32_t may_be_own =
+        EVENT_TOP_BIT(0) | EVENT_DETAIL_BIT(0) | EVENT_TOP_BIT(sluice_v1_Event_extra_tag);
+    const struct part_steps *p = &event_parts[PART_EVENT];
+    struct event_batch *b = a->batch;
+
+    for (uint32_t i = 0; i < a->n && !b->view.is_bad; i++) {
+        const uint32_t rest = events->rest[a->from + i];
+        const uint8_t *event;
+
+        if (rest == 0)
+            continue;
+        const int bytes = events->restore(events, a->from + i, rest, &event);
+
+        if (bytes < 0 || event_view_init(&b->view, event, (size_t)bytes, NULL, 0, NULL) < 0)
+            return bytes < 0 ? bytes : -EBADMSG;
+        b->rows.rows = a->row + i;
+        b->is_changed = false;
+        for (const struct step *s = p->step; s < p->step + p->steps; s++)
+            if ((EVENT_TOP_BIT(s->field) & rest) != 0 && b->of[s->column] != NULL)
+                event_batch_take_step(b, s, b->view.top);
+        a->is_changed[i] |= b->is_changed;
+        a->has_own_fields[i] = (rest & may_be_own) != 0 && event_has_own_fields(&b->view);
+        a->has_unusual |= a->is_changed[i] || a->has_own_fields[i];
+    }
+    return 0;
+}
+
 /* Keeps the bytes of the rows that their columns could not hold. Returns how many are rounded. */
 static int keep_unusual(const struct adding *a, const struct event_vectors *events)
 {
@@ -273,9 +306,10 @@ static int keep_unusual(const struct adding *a, const struct event_vectors *even
 
         rounded += a->is_rounded[i];
         b->is_changed |= a->is_changed[i];
-        if (b->of[EVENT_COLUMN_RAW] == NULL || !(a->is_rounded[i] || a->is_changed[i]))
+        if (b->of[EVENT_COLUMN_RAW] == NULL ||
+            !(a->is_rounded[i] || a->is_changed[i] || a->has_own_fields[i]))
             continue;
-        const int bytes = events->restore(events, a->from + i, &raw);
+        const int bytes = events->restore(events, a->from + i, EVENT_ALL_FIELDS, &raw);
 
         if (bytes < 0)
             return bytes;
@@ -306,7 +340,11 @@ int event_batch_add_vectors(struct event_batch *b, const struct event_vectors *e
         take_steps(&a, PART_QUOTE_TIME, events->quote, true);
         take_steps(&a, PART_QUOTE, events->quote, true);
     }
+    const int e = events->rest != NULL ? take_rest(&a, events) : 0;
+
     b->rows.rows = a.row + n;
+    if (e < 0)
+        return e;
     return b->view.is_bad ? -EBADMSG : a.has_unusual ? keep_unusual(&a, events) : 0;
 }
 
