@@ -106,7 +106,7 @@ UNIT      := $(addprefix $(OUT)/unit/,$(basename $(notdir $(UNIT_SRC))))
 FUZZ      := $(patsubst tests/fuzz/%.c,$(OUT)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
 BENCH     := $(patsubst tests/bench/%.c,$(OUT)/bench/%,$(wildcard tests/bench/bench_*.c))
 
-.PHONY: all help deps test demo fuzz test-web test-ecosystem clients test-clients bench-clients sim sim-mutants instructions instructions-update bench bench-page bench-release bench-peers check-full check-netns install deb wheel cross docs tidy lint clean
+.PHONY: all help deps test demo fuzz test-web test-ecosystem clients test-clients bench-clients bench-questions sim sim-mutants instructions instructions-update bench bench-page bench-release bench-peers check-full check-netns install deb wheel cross docs tidy lint clean
 .DELETE_ON_ERROR:
 .SECONDARY:
 
@@ -401,6 +401,12 @@ bench-clients: clients ## measure the acknowledged events per second of each cli
 	@deploy/deps.sh test
 	@$(MAKE) -s -j$$(nproc) BUILD=release all
 	@SLUICE_BIN=build/release tests/bench/clients.py
+
+bench-questions: ## install DuckDB and Polars (needs micromamba and npm), and time queries beside them; OPTIONS are for questions.py
+	@deploy/deps.sh ecosystem
+	@$(MAKE) -s -j$$(nproc) BUILD=release all
+	@PYTHONPATH=tests/ecosystem:tests/e2e/rigs /usr/bin/python3 -B -c 'import programs; programs.python(); programs.duckdb()'
+	@SLUICE_BIN=build/release /usr/bin/python3 -B tests/bench/questions.py $(OPTIONS)
 
 bench-peers: ## install databases, NATS, etcd and Valkey (needs micromamba), and measure them beside Sluice
 	@deploy/deps.sh peers

@@ -1,10 +1,12 @@
-"""questions_compare.py - compares an answer of Sluice with DuckDB's, for questions.py.
+"""questions_compare.py - compares an answer with DuckDB's, for questions.py.
 
-Both must have the same columns and the same rows, with exact decimals and nanoseconds. Sluice's rows must be in time
+Both must have the same columns and the same rows, with exact decimals and nanoseconds. The answer must be in time
 order, but rows of the same time may come in any order. Bars may instead be sorted by symbol, and then by time.
 """
+from collections.abc import Callable
 from typing import Any
 
+import polars as pl
 import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.csv
@@ -26,43 +28,28 @@ def read(answer: Any, form: str, schema: Any) -> Any:
     return pyarrow.parquet.read_table(source) if form == "parquet" else pa.ipc.open_stream(source).read_all()
 
 
-def is_sorted(table: Any, *names: str) -> bool:
-    keys = table.select(names)
-    return bool(keys.equals(keys.sort_by([(name, "ascending") for name in names])))
+def is_sorted(frame: Any, *names: str) -> bool:
+    keys = frame.select(names)
+    return bool(keys.equals(keys.sort(names)))
 
 
-def first_unequal_row(ours: Any, theirs: Any) -> int:
-    low, high = 0, min(len(ours), len(theirs))
-    while low < high:
-        middle = (low + high) // 2
-        if ours[low:middle + 1].equals(theirs[low:middle + 1]):
-            low = middle + 1
-        else:
-            high = middle
-    return low
-
-
-def row_text(table: Any, row: int) -> str:
-    if row == len(table):
-        return "no more rows"
-    return ", ".join("%s %s" % (name, table[name][row].cast(pa.string())) for name in table.column_names)
-
-
-def difference(asked: Question, answer: Any, theirs: Any) -> str:
-    """Describes the first difference between the bytes of Sluice's answer and DuckDB's table. Empty: there is none."""
+def difference(asked: Question, table_of: Callable[[Any], Any], theirs: Any) -> str:
+    """Describes the first difference from DuckDB's table, or is empty. `table_of` reads the answer with a schema."""
     schema = pa.schema((name, TYPES.get(name, DECIMAL)) for name in theirs.column_names)
     theirs = theirs.cast(schema)
     if asked.format == "parquet":  # its column `time` has microseconds
         theirs = theirs.set_column(0, "time", pc.floor_temporal(theirs["time"], unit="microsecond"))
     try:
-        ours = read(answer, asked.format, schema).cast(schema)  # this fails on other names, or if a digit is lost
+        ours: Any = pl.from_arrow(table_of(schema).cast(schema))  # this fails on other names, or if a digit is lost
     except (ValueError, OSError) as e:
         return "the answer cannot be read as the columns %s: %s" % (",".join(schema.names), e)
-    if not is_sorted(ours, "time") and not (asked.is_bars and is_sorted(ours, "symbol", "time")):
+    if not ours["time"].is_sorted() and not (asked.length and is_sorted(ours, "symbol", "time")):
         return "the rows are not in time order"
-    ours, theirs = (table.sort_by([(name, "ascending") for name in schema.names]) for table in (ours, theirs))
+    ours, theirs = (frame.sort(schema.names) for frame in (ours, pl.DataFrame(theirs)))
     if ours.equals(theirs):
         return ""
-    row = first_unequal_row(ours, theirs)
-    return "Sluice has %d rows, and DuckDB %d. In sorted row %d, Sluice has %s; DuckDB has %s" % (
-        len(ours), len(theirs), row, row_text(ours, row), row_text(theirs, row))
+    both = min(len(ours), len(theirs))
+    unequal = ours[:both].to_struct().ne_missing(theirs[:both].to_struct())
+    row = unequal.arg_max() if unequal.any() else both
+    return "the answer has %d rows, and DuckDB's %d. In sorted row %d, it has %s; DuckDB has %s" % (
+        len(ours), len(theirs), row, *(frame[row:row + 1].cast(pl.String).to_dicts() for frame in (ours, theirs)))

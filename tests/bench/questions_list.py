@@ -8,9 +8,12 @@ from typing import TypedDict
 
 COLUMNS = "time,symbol,price,size"
 QUOTE_COLUMNS = "bid_price,bid_size,ask_price,ask_size"
-TEN = ("rare", "busiest", "watch_list", "large", "trades", "day_bars", "minute_bars", "second_bars", "bid_bars",
+TEN = ("rare", "busiest", "watch_list", "large", "day_bars", "minute_bars", "some_bars", "bid_bars", "some_quotes",
        "with_quote")
 EXPORTS = ("parquet", "csv", "json")
+FURTHER = ("trades", "second_bars", *EXPORTS)
+PERIODS = {"1s": "date_trunc('second', time)", "1m": "date_trunc('minute', time)",
+           "5m": "time_bucket(interval 5 minutes, time)", "1d": "date_trunc('day', time)"}
 
 
 class Subjects(TypedDict):
@@ -23,13 +26,26 @@ class Subjects(TypedDict):
 
 @dataclass(frozen=True)
 class Question:
-    parameters: dict[str, str]  # as HTTP names them
-    sql: str
+    """Without any choice, it asks for all trades."""
+    symbols: tuple[str, ...] = ()
+    size_min: str = ""
+    length: str = ""  # of bars
+    of_bids: bool = False
+    with_quote: bool = False
     format: str = "arrow"
 
     @property
-    def is_bars(self) -> bool:
-        return "length" in self.parameters
+    def parameters(self) -> dict[str, str]:
+        """As HTTP names them."""
+        if self.length:
+            chosen = {"length": self.length, "time-zone": "UTC" * (self.length == "1d"), "price": "bid" * self.of_bids}
+        elif self.with_quote:
+            chosen = {"with-quote": "true", "columns": f"{COLUMNS},{QUOTE_COLUMNS}"}
+        else:
+            chosen = {"type": "trade", "columns": COLUMNS,
+                      "where": self.size_min and '{"size":[{"numeric":[">=",%s]}]}' % self.size_min}
+        chosen["symbol" if len(self.symbols) == 1 else "symbols"] = ",".join(self.symbols)
+        return {name: value for name, value in chosen.items() if value}
 
     def words(self) -> list[str]:
         """The arguments of `sluice`."""
@@ -39,40 +55,37 @@ class Question:
             words += [option] if value == "true" else [option, value]
         return [*words, "--format", self.format]
 
-
-def trades(parameters: dict[str, str], condition: str = "true", form: str = "arrow") -> Question:
-    return Question({"type": "trade", **parameters, "columns": COLUMNS},
-                    f"select {COLUMNS} from trades where {condition} order by time", form)
-
-
-def of_symbols(parameter: str, symbols: list[str]) -> Question:
-    listed = ",".join("'%s'" % symbol.replace("'", "''") for symbol in symbols)
-    return trades({parameter: ",".join(symbols)}, f"symbol in ({listed})")
-
-
-def bars(parameters: dict[str, str], unit: str, table: str = "trades", price: str = "price",
-         totals: str = "sum(size) as volume, count(*) as trades") -> Question:
-    return Question(parameters,
-                    f"select date_trunc('{unit}', time) as time, symbol, arg_min({price}, n) as open, "
+    @property
+    def sql(self) -> str:
+        listed = ",".join("'%s'" % symbol.replace("'", "''") for symbol in self.symbols)
+        chosen = f"symbol in ({listed})" if listed else f"size >= {self.size_min}" if self.size_min else "true"
+        if self.length:
+            table, price, totals = (("quotes", "bid_price", "count(*) as quotes") if self.of_bids else
+                                    ("trades", "price", "sum(size) as volume, count(*) as trades"))
+            return (f"select {PERIODS[self.length]} as time, symbol, arg_min({price}, n) as open, "
                     f"max({price}) as high, min({price}) as low, arg_max({price}, n) as close, {totals} "
-                    f"from {table} group by 1, 2 order by 1")
+                    f"from {table} where {chosen} group by 1, 2 order by 1")
+        if self.with_quote:
+            return (f"select t.time, t.symbol, price, size, {QUOTE_COLUMNS} from (from trades where {chosen}) t asof "
+                    f"left join (from quotes where {chosen}) q on t.symbol = q.symbol and t.n >= q.n order by t.time")
+        return f"select {COLUMNS} from trades where {chosen} order by time"
 
 
 def question(name: str, subjects: Subjects, run: int = 0) -> Question:
     """Each run has another rare symbol, so that no cache has its answer."""
-    rare, size = subjects["rare"][run % len(subjects["rare"])], subjects["large_size"]
+    some = tuple(subjects["watch_list"][::10])
     return {
-        "rare": of_symbols("symbol", [rare]),
-        "busiest": of_symbols("symbol", [subjects["busiest"]]),
-        "watch_list": of_symbols("symbols", subjects["watch_list"]),
-        "large": trades({"where": '{"size":[{"numeric":[">=",%s]}]}' % size}, "size >= " + size),
-        "trades": trades({}),
-        "day_bars": bars({"length": "1d", "time-zone": "UTC"}, "day"),
-        "minute_bars": bars({"length": "1m"}, "minute"),
-        "second_bars": bars({"length": "1s"}, "second"),
-        "bid_bars": bars({"length": "1m", "price": "bid"}, "minute", "quotes", "bid_price", "count(*) as quotes"),
-        "with_quote": Question({"with-quote": "true", "columns": f"{COLUMNS},{QUOTE_COLUMNS}"},
-                               f"select t.time, t.symbol, price, size, {QUOTE_COLUMNS} from trades t "
-                               "asof left join quotes q on t.symbol = q.symbol and t.n >= q.n order by t.time"),
-        **{form: trades({}, form=form) for form in EXPORTS},
+        "rare": Question((subjects["rare"][run % len(subjects["rare"])],)),
+        "busiest": Question((subjects["busiest"],)),
+        "watch_list": Question(tuple(subjects["watch_list"])),
+        "large": Question(size_min=subjects["large_size"]),
+        "day_bars": Question(length="1d"),
+        "minute_bars": Question(length="1m"),
+        "some_bars": Question(some, length="5m"),
+        "bid_bars": Question(length="1m", of_bids=True),
+        "some_quotes": Question(some, with_quote=True),
+        "with_quote": Question(with_quote=True),
+        "trades": Question(),
+        "second_bars": Question(length="1s"),
+        **{form: Question(format=form) for form in EXPORTS},
     }[name]

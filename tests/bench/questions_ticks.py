@@ -1,4 +1,4 @@
-"""questions_ticks.py - makes the events of questions.py with DuckDB: CSV files for Sluice, and tables for DuckDB.
+"""questions_ticks.py - makes the events of questions.py with DuckDB: CSV files for Sluice, and Parquet for its peers.
 
 Generated events fill one session of 6.5 hours. A quarter are trades, and a symbol's share falls with its rank.
 Real ticks are repeated, one round after the other. To get more symbols, each tick goes to one of several copies of its
@@ -16,13 +16,8 @@ from questions_list import Subjects
 OPEN_NS, SESSION_NS = 1709649000 * 10**9, 23400 * 10**9
 WATCHED = 500  # symbols, but at most a quarter of all
 RARE = 16
+NEWEST_SHARE = 40  # one event in so many stays in the open segment: 200,000 of 8 million
 NUMBERS = {"trade": ("price", "size"), "quote": ("bid_price", "bid_size", "ask_price", "ask_size")}
-
-
-def connect(home: str) -> Any:
-    db = duckdb.connect(os.path.join(home, "ticks.duckdb"), config={"autoinstall_known_extensions": False})
-    db.execute("set enable_progress_bar = false")
-    return db
 
 
 def define_draws(db: Any) -> None:
@@ -69,16 +64,16 @@ def repeat(db: Any, events: int, symbols: int, path: str) -> dict[str, str]:
             for names in NUMBERS.values() for name in names}
 
 
-def make_tables(db: Any, types: dict[str, str]) -> None:
+def make_tables(db: Any, home: str, types: dict[str, str]) -> None:
     """`n` counts in Sluice's order of ties: by sequence, then as in the log. A trade sees the quotes of its time."""
     db.execute("""create temp table numbered as select position, row_number() over (
         order by timestamp, type = 'trade', sequence::ubigint nulls first, position) as n from ticks""")
     for kind, names in NUMBERS.items():
         numbers = ", ".join(f"{name}::{types[name]} as {name}" for name in names)
-        db.execute(f"""create or replace table {kind}s as
+        db.execute(f"""create temp table {kind}s as
             select make_timestamp_ns(timestamp) as time, symbol, {numbers}, n
-            from ticks join numbered using (position) where type = '{kind}' order by position""")
-    db.execute("checkpoint")
+            from ticks join numbered using (position) where type = '{kind}' order by n""")
+        db.execute(f"copy {kind}s to $path (format parquet)", {"path": os.path.join(home, kind + "s.parquet")})
 
 
 def choose_subjects(db: Any) -> Subjects:
@@ -91,13 +86,17 @@ def choose_subjects(db: Any) -> Subjects:
             "large_size": size}
 
 
-def make(home: str, events: int, symbols: int, ticks: str | None, files: dict[str, list[str]]) -> Subjects:
-    """Writes DuckDB's database into `home`, and each of the files with the events of its types."""
-    with connect(home) as db:
+def make(home: str, events: int, symbols: int, ticks: str | None, order: str) -> Subjects:
+    """Writes the files into `home`. Sluice loads the CSV files in the order of their names."""
+    older = f"position < {events - events // NEWEST_SHARE}"
+    files = ({"1-trades": older + " and type = 'trade'", "2-quotes": older + " and type = 'quote'"}
+             if order == "files" else {"1-ticks": older})
+    with duckdb.connect(config={"autoinstall_known_extensions": False}) as db:
+        db.execute("set enable_progress_bar = false")
         define_draws(db)
         types = repeat(db, events, symbols, ticks) if ticks else generate(db, events, symbols)
-        for path, kinds in files.items():
-            db.execute("copy (select * exclude (position) from ticks where type in $kinds order by position) "
-                       "to $path (format csv)", {"kinds": kinds, "path": path})
-        make_tables(db, types)
+        for name, condition in {**files, "newest": "not " + older}.items():
+            db.execute(f"copy (select * exclude (position) from ticks where {condition} order by position) "
+                       "to $path (format csv)", {"path": os.path.join(home, name + ".csv")})
+        make_tables(db, home, types)
         return choose_subjects(db)

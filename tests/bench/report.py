@@ -163,12 +163,13 @@ SINGLES = [Contender("sluice", "single", "Sluice, single events"),
 OVER_SAME_JOB = "events_per_s_batch_sustained_nats_ids"
 OVER_OPAQUE = "events_per_s_batch_sustained_nats_sync"
 
-ASKED = "questions_generated_2000_files_%s_command_%s"
+BESIDE_DUCKDB = "questions SLUICE_BENCH_ARGUMENTS='--peer duckdb %s'"
+ASKED = "questions_generated_2000_files_%s_http_%s"
 QUESTIONS = {"rare": "trades of a rare symbol", "busiest": "trades of the busiest symbol",
-             "watch_list": "trades of 500 symbols", "large": "the largest 1 % of the trades", "trades": "all trades",
-             "day_bars": "daily bars", "minute_bars": "minute bars", "second_bars": "second bars",
-             "bid_bars": "minute bars of bids", "with_quote": "all trades with their quotes",
-             "parquet": "export as Parquet", "csv": "export as CSV", "json": "export as JSON"}
+             "watch_list": "trades of 500 symbols", "large": "the largest 1 % of the trades",
+             "day_bars": "daily bars", "minute_bars": "minute bars", "some_bars": "five-minute bars of 50 symbols",
+             "bid_bars": "minute bars of bids", "some_quotes": "trades of 50 symbols with their quotes",
+             "with_quote": "all trades with their quotes"}
 
 SECTIONS = [
     Section("Throughput", """
@@ -291,14 +292,24 @@ SECTIONS = [
                 MILLION),
         ]),
     ]),
-    Section("Queries beside DuckDB", """
-        `sluice query` writes Arrow from 8 million packed trades and quotes of 2,000 symbols, and DuckDB makes an Arrow
-        table from its own tables. A figure is DuckDB's best time over Sluice's, so above 1 Sluice is faster. Both get
-        10 ms added, which starting a command may cost.""", [
-        Part("questions", "questions", [
-            Row(ASKED % ("packed", "mean_of_10"), "**geometric mean of the first ten questions**", RATIO),
-            Row(ASKED % ("new", "mean_of_10"), "the same before the events are packed", RATIO),
-            *(Row(ASKED % ("packed", name + "_ratio"), words, RATIO) for name, words in QUESTIONS.items()),
+    Section("Queries beside DuckDB and Polars", """
+        A node has 8 million trades and quotes of 2,000 symbols in sealed segments, and sends every row as Arrow over
+        HTTP. DuckDB reads its own tables, Polars reads Parquet, and both keep their results in memory. A figure is
+        DuckDB's best time of five over Sluice's, with 2 ms added to both, so above 1 Sluice is faster.""", [
+        Part("questions", "questions SLUICE_BENCH_ARGUMENTS='--question ten'", [
+            Row(ASKED % ("sealed", "mean_of_10"), "**geometric mean of ten questions**", RATIO),
+            Row(ASKED % ("packed", "mean_of_10"), "the same from packs", RATIO),
+            Row(ASKED % ("archived", "mean_of_10"), "the same from the archive's cache", RATIO),
+            Row(ASKED % ("open", "mean_of_10"), "the same with 200,000 events in the open segment", RATIO),
+            Row(ASKED % ("sealed", "polars_mean_of_10"), "the same for Polars in place of DuckDB", RATIO),
+            *(Row(ASKED % ("sealed", name + "_ratio"), words, RATIO) for name, words in QUESTIONS.items()),
+        ]),
+        Part("symbols", BESIDE_DUCKDB % "--question ten --symbols 20000 --state sealed", [
+            Row("questions_generated_20000_files_sealed_http_mean_of_10", "geometric mean with 20,000 symbols", RATIO),
+        ]),
+        Part("exports", BESIDE_DUCKDB % "--question parquet csv json --state packed", [
+            Row(ASKED % ("packed", name.lower() + "_ratio"), "all trades from packs as " + name, RATIO)
+            for name in ("Parquet", "CSV", "JSON")
         ]),
     ]),
     Section("Your own messages", """
@@ -559,10 +570,10 @@ def headlines(results: Results) -> list[str]:
     rival = f"NATS JetStream gets the same load, at equal durability. {verdicts(results['nats_batch'].figures)}"
     blocks = [paragraphs(own), paragraphs(rival)]
     if "questions" in results:
-        worst = min(results["questions"].figures[ASKED % ("packed", name + "_ratio")].median for name in QUESTIONS)
+        worst = min(results["questions"].figures[ASKED % ("sealed", name + "_ratio")].median for name in QUESTIONS)
         blocks.append(paragraphs(f"""For ten questions of an analyst about 8 million events of 2,000 symbols,
-            DuckDB takes {median("questions", ASKED % ("packed", "mean_of_10"))} times as long as Sluice, by the
-            geometric mean. For Sluice's worst question or export, that ratio is {worst:.2g}."""))
+            DuckDB takes {median("questions", ASKED % ("sealed", "mean_of_10"))} times as long as Sluice, by the
+            geometric mean. For Sluice's worst question, that ratio is {worst:.2g}."""))
     return blocks
 
 

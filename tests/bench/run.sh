@@ -139,10 +139,11 @@ for tier in "" _packed; do
   target book_ms_max$tier at-most 50
   target with_quote_duckdb_by_sluice$tier at-least 1
 done
-for state in new packed; do
-  questions=questions_generated_2000_files_${state}_command
-  target ${questions}_mean_of_10 at-least 1.5
-  target ${questions}_worst_of_10 at-least 0.5
+for state in open archived; do target questions_generated_2000_files_${state}_http_mean_of_10 at-least 1.3; done
+for state in sealed packed; do
+  questions=questions_generated_2000_files_${state}_http
+  target ${questions}_mean_of_10 at-least 2
+  target ${questions}_worst_of_10 at-least 1
   for format in parquet csv json; do target ${questions}_${format}_ratio at-least 0.7; done
 done
 target schemas_ingest_ratio at-most 1.25

@@ -52,6 +52,11 @@ def oldest_python():
                         "python")
 
 
+def duckdb():
+    """The node_modules with DuckDB 2.0, for tests/bench/questions.py. conda-forge has only 1.5."""
+    return from_npm("duckdb", "@duckdb/node-api@2.0.1-r.2")
+
+
 def minio():
     return os.path.join(from_conda("minio", "minio-server"), "minio")
 
