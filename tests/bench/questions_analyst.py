@@ -114,9 +114,10 @@ def by_python(asked: Question, node: dict[str, str]) -> tuple[float, Answer]:
     options: dict[str, Any] = {name.replace("-", "_"): True if value == "true" else value
                                for name, value in asked.parameters.items() if name not in ("symbol", "symbols")}
     client = python_client("http://" + node["http"])
+    ask: Any = client.bars if asked.length else client.query
     begun = time.monotonic()
     try:
-        table = (client.bars if asked.length else client.query)(asked.symbols or None, **options).to_arrow()
+        table = ask(asked.symbols or None, **options).to_arrow()
     except sluice.RequestError as e:
         raise Refused(e) from e
     seconds = time.monotonic() - begun
@@ -124,6 +125,10 @@ def by_python(asked: Question, node: dict[str, str]) -> tuple[float, Answer]:
     with pa.ipc.new_stream(out, table.schema) as writer:
         writer.write_table(table)
     return seconds, out.getvalue()
+
+
+INTERFACES: dict[str, Callable[..., tuple[float, Answer]]] = {"command": by_command, "http": by_http,
+                                                              "python": by_python}
 
 
 def compare(asked: Question, answer: Answer) -> str:
@@ -138,7 +143,7 @@ def compare(asked: Question, answer: Answer) -> str:
 
 def time_sluice(name: str, subjects: Subjects, runs: int, interface: str, node: dict[str, str]) -> dict[str, Any]:
     """The seconds of each run, or else the `outcome` (refused, failed or wrong) and its `reason`."""
-    ask = by_command if interface == "command" else by_http if interface == "http" else by_python
+    ask = INTERFACES[interface]
     times = []
     for run in range(runs):
         asked = question(name, subjects, run)
