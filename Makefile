@@ -69,8 +69,8 @@ LLHTTP_LIBS := $(call pkg,--libs,libllhttp)
 LLHTTP_CFLAGS := $(if $(LLHTTP_LIBS),$(call pkg,--cflags,libllhttp),-isystem /usr/share/include/llhttp)
 PKG_CFLAGS := $(sort $(call pkg,--cflags-only-I,$(LINKED) $(LOADED) libnghttp2 cmocka)) \
               $(LLHTTP_CFLAGS) $(addprefix -isystem ,$(NANOPB_INCLUDE))
-PKG_LIBS   := $(call pkg,--libs,$(LINKED)) $(LLHTTP_LIBS) \
-              -Wl,--push-state,--as-needed $(call pkg,--libs,libnghttp2) -Wl,--pop-state # only for programs that use it
+# A program gets only the libraries that it uses, because loading them is most of a short command's time.
+PKG_LIBS   := -Wl,--push-state,--as-needed $(call pkg,--libs,$(LINKED) libnghttp2) $(LLHTTP_LIBS) -Wl,--pop-state
 
 # Each group of userspace/ is a root for includes, so no two groups may have a folder of the same name.
 ROOTS    := . userspace $(addprefix userspace/,common core services programs)
