@@ -228,6 +228,101 @@ def test_random_histories() -> None:
         compare_some()
 
 
+def bar(n: int, time_ns: int, symbol: str, source: str = "v", volume: int = 1, length_s: int = 60, **more: Any) -> Any:
+    return ev.Event(type=ev.BAR, source=source, id=b"%d" % n, symbol=symbol, timestamp_ns=time_ns,
+                    bar=ev.Bar(open=1, high=2, low=1, close=2, volume=volume, length_ns=length_s * S, **more))
+
+
+def test_only_the_last_revision_of_a_stored_bar_stands() -> None:
+    """in rows, pages, counts and longer bars of live, sealed and packed segments"""
+    r, m = random.Random(3), Market("revisions")
+    events = [bar(n, BEGIN_NS + r.choice([0, 1, 40]) * DAY + r.randrange(6) * 60 * S, r.choice("ABC"), r.choice("vw"),
+                  r.randrange(1, 20), r.choice([60, 60, 300]), venue=r.choice(["", "XNYS"])) if r.random() < 0.8 else
+              ev.Event(type=ev.TRADE, source="v", id=b"%d" % n, symbol="A", timestamp_ns=BEGIN_NS + r.randrange(DAY),
+                       trade=ev.Trade(price=1, size=1)) for n in range(900)]
+    indexes: list[int] = []
+
+    def stand(q: Options) -> list[Any]:
+        last = {(e.source, e.symbol, e.bar.venue, e.timestamp_ns, e.bar.length_ns) if e.type == ev.BAR else n: n
+                for n, e in enumerate(events) if indexes[n] <= q.get("as-of", 2**64)}
+        return sorted((e for e in map(events.__getitem__, sorted(last.values()))
+                       if e.symbol == q.get("symbol", e.symbol) and e.source == q.get("source", e.source) and
+                       e.timestamp_ns >= q.get("from", 0) and (e.type == ev.BAR or not {"type", "where"} & q.keys()) and
+                       ("where" not in q or e.bar.volume >= 10)), key=lambda e: e.timestamp_ns)
+
+    def compare(local: bool) -> None:
+        choices = {"symbol": r.choice("AB"), "source": "v", "type": "bar", "from": r.choice(events).timestamp_ns,
+                   "as-of": r.choice(indexes), "where": '{"volume": [{"numeric": [">=", 10]}]}'}
+        q = {name: value for name, value in choices.items() if r.random() < 0.4}
+        wanted, options = stand(q), {name: text(value) if name == "from" else value for name, value in q.items()}
+        newest, group = r.random() < 0.4, r.choice(["symbol", "source", "type", "minute"])
+        of_rows = {**options, **({"order": "newest"} if newest else {})}
+        rows = m.command(of_rows, "--dir", m.node.data) if local else m.pages(of_rows, 1 + len(wanted) // 7)
+        expect_equal([e["id"] for e in rows], [e.id.decode() for e in wanted[::-1 if newest else 1]], of_rows)
+        names = [ev.EventType.Name(e.type).lower() if group == "type" else
+                 text(e.timestamp_ns)[:16] if group == "minute" else getattr(e, group) for e in wanted]
+        expect_equal({c[group][:16]: c["events"] for c in m.get({**options, "group-by": group})["counts"]},
+                     dict(collections.Counter(names)), (options, group))
+
+    def compare_some() -> None:
+        for number in range(25):
+            compare(number % 5 == 0)
+        large = '{"lengthNs": [60000000000], "volume": [{"numeric": [">=", 10]}]}'
+        expect_equal(sum(b["volume"] for b in m.command({"bars": "1h", "type": "bar", "source": "v", "where": large})),
+                     sum(e.bar.volume for e in stand({"source": "v", "where": 1}) if e.bar.length_ns == 60 * S),
+                     "a pattern does not bring an earlier revision back")
+
+    with m.node:
+        m.store(events, 2)
+        sent = sorted(m.command({"as-sent": "true"}), key=place_of)
+        indexes += [place_of(row)[0] for row in sent]
+        expect_equal(len(m.command({"order": "log"})), len(events), "the rows in the order of the log")
+        wait_until(lambda: len(glob.glob(m.node.data + "/log/*.idx")) >= 1, "a segment has an index")
+        compare_some()
+    m.node.configure({**m.node.keys, "log.pack_padded_after_s": 0})
+    with m.node:
+        wait_until(lambda: len(glob.glob(m.node.data + "/log/0*.seg")) == 1, "the segments are packed")
+        compare_some()
+
+
+def test_a_bar_stands_again_once_its_revision_is_withdrawn(market: Market) -> None:
+    """also a bar of Tokyo, which its date moves into the range"""
+    def expect_volumes(wanted: list[int]) -> None:
+        of = {"symbol": "TOKYO", "from": text(BEGIN_NS)[:10], "time-zone": "UTC"}
+        expect_equal([e["volume"] for e in market.command(of)], wanted, "the rows")
+        expect_equal(market.get({**of, "count": "true"})["counts"], [{"events": 2}], "the count")
+
+    market.node.cli("config", "set", "bars.date", "midnight")
+    for volume in 1, 2:
+        market.store([bar(2 * volume + n, BEGIN_NS + n * DAY - 9 * 3600 * S, "TOKYO", "restated", volume, 86400)
+                      for n in range(2)])
+    expect_volumes([2, 2])
+    place = "%d-%d" % tuple(map(int, market.command({"symbol": "TOKYO"})[0]["ingestionId"].split("-")[:2]))
+    market.node.insist("withdraw", "add", "restated", place, place, "--yes", "--while-running")
+    expect_volumes([1, 1])
+
+
+def test_bars_that_were_loaded_once_are_counted_without_reading_them(market: Market) -> None:
+    market.store([bar(n, BEGIN_NS + n * 60 * S, "ONCE", "once") for n in range(3000)])
+    expect_equal(market.get({"source": "once", "count": "true", "scan-max": 10})["counts"], [{"events": 3000}], "all")
+
+
+def test_the_work_grows_with_the_cancels() -> None:
+    """no window collects the cancels of the following week again without having as many of its own"""
+    def event(n: int, **trade: Any) -> Any:
+        return ev.Event(type=ev.TRADE, source="s", id=b"%d" % n, symbol="S%d" % (n // 3 % 3000),
+                        timestamp_ns=BEGIN_NS + n * S // 10, trade=ev.Trade(**trade))
+
+    m, n = Market("growth"), 90000
+    with m.node:
+        m.store([event(i, cancels=str(i - 2)) if i % 3 == 2 else event(i, price=1, size=1, trade_id=str(i))
+                 for i in range(n)])
+        for words in (), ("--with-quote",), ("--order", "newest"):
+            lines = m.node.cli("query", "--format", "csv", "--columns", "id", "--scan-max", str(4 * n), *words).stdout
+            expect_equal(sorted(map(int, lines.split()[1:])), list(range(1, n, 3)), words)
+        expect_equal(m.get({"count": "true", "scan-max": 2 * n})["counts"], [{"events": n // 3}], "the count")
+
+
 def test_quotes_of_the_own_source_and_currency() -> None:
     """over several batches of trades, and in both orders"""
     r = random.Random(2)

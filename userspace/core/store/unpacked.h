@@ -28,8 +28,9 @@ enum unpacked_kind {
     UNPACKED_SPANS,
     UNPACKED_VISIBLE_COUNTS, /* these two: query/engine/visible.h */
     UNPACKED_VISIBLE_BARS,
-    UNPACKED_AMENDMENTS, /* query/bars/amendments.c */
-    UNPACKED_TIES        /* trades/row_search.c */
+    UNPACKED_AMENDMENTS, /* these two: query/bars/search.h */
+    UNPACKED_BAR_SPANS,
+    UNPACKED_TIES /* trades/row_search.c */
 };
 
 struct unpacked_key {

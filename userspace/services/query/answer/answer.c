@@ -344,8 +344,10 @@ static int give_counts(struct asking *a, char error[ANSWER_ERROR_BYTES])
     int e = find_dates(a, error)
                 ?: dates_count(a->dates, a->from->parts, &a->query, group, &counts, &n, a->result);
 
-    if (e == 0 && !a->request->as_sent)
+    if (e == 0 && !a->request->as_sent) {
+        dates_apply(a->dates, &a->query);
         e = standing_counts(a->from->parts, &a->query, group, &counts, &n, a->result);
+    }
     if (e == 0 && n == 0 && a->request->what == sluice_v1_QueryRequest_What_COUNT &&
         !a->result->late && !a->result->full)
         e = give_count(a, &none);
@@ -469,8 +471,8 @@ const char *query_sentence(int e)
         return "the field has a value of more than 80 bytes, or one with a NUL, which cannot be "
                "the name of a group";
     case -EMLINK:
-        return "this time and the week after it have more than 500000 cancels and corrections; ask "
-               "for a shorter time or fewer symbols, or for events with --as-sent";
+        return "this time and the week after it have more than 1500000 cancels and corrections; "
+               "ask for a shorter time or fewer symbols, or for events with --as-sent";
     case -EOVERFLOW:
         return "the book has too many levels, or too many of the symbol's events have one "
                "timestamp";

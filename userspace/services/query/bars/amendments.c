@@ -4,71 +4,51 @@
  * An amendment is a cancel or a correction. It names the last trade or correction before it that
  * has the id and no other venue, and changes the trade to which that leads, if that is at most
  * AMENDMENTS_WINDOW_NS older. So the amendments of the range and of that time after it are
- * collected first; the indexes count them by minute. Then the trades of their symbols are read
- * backwards from there, until each amendment has met the trade that it names.
+ * collected first; the indexes count them by minute. Then the trades of their symbols are scanned,
+ * the latest stripe first, until each amendment has met the trade that it names.
  */
 #include "query/bars/amendments.h"
 
 #include <errno.h>
+#include <xxhash.h>
 
 #include "base/alloc.h"
-#include "base/protobuf/event_bounds.h"
-#include "base/protobuf/wire_copy.h"
-#include "proto/event.pb.h"
-#include "query/bars/daily_numbers.h"
 #include "query/bars/making.h"
-#include "query/engine/scan.h"
-#include "query/engine/visible.h"
+#include "query/bars/noted.h"
 
-#define BETWEEN_EVENTS 256u   /* cost about as much as finding a minute in an index */
-#define STEP_EVENTS    65536u /* a step back in time should read about so many */
-#define FEW_AMENDMENTS 8192u
-#define STEP_NS_MIN    NS_PER_S
-#define VALUES_BYTES   (4 * 11 + 2 + NAMES_BYTES_MAX) /* four numbers and a text */
-#define VENUE_NONE     UINT32_MAX
-#define VENUE_ANY      (UINT32_MAX - 1)
-
-/* The order among events of the same time. */
-enum rank { RANK_NONE, RANK_TRADE, RANK_CORRECTION, RANK_CANCEL };
-
-struct moment {
-    uint64_t ns, sequence, index;
-    uint16_t slot, rank;
-    uint32_t amendment; /* its number, unless it is a trade */
-};
-
-struct id {
-    uint32_t source, symbol, bytes;
-    uint8_t text[EVENT_TRADE_ID_BYTES_MAX];
-};
+#define NO_TRADE     UINT32_MAX
+#define TRADE_BIT(f) EVENT_DETAIL_BIT(sluice_v1_Trade_##f##_tag)
 
 struct amendment {
-    struct id names, own;
-    uint32_t venue;
-    uint64_t trade_ns_min; /* an earlier trade is too old, or of another day's numbers */
-    struct moment at;
-    struct moment named, trade; /* as far as they are known */
-    struct change change;
+    const struct noted *noted;
+    struct moment named; /* as far as it is known */
+    uint32_t root;       /* the amendment of its chain that names a trade, or NO_TRADE */
+    uint32_t symbol;     /* a number in the changes' `symbols` */
 };
 
 /* An amendment looks for events of its venue and for those without one, or else for any. */
-struct search {
-    struct amendment *of;
-    uint32_t venue;
+struct lookup {
+    uint64_t hash; /* of the symbol and the id */
+    uint32_t amendment;
+    bool wants_no_venue;
     struct moment found;
 };
 
 struct finding {
-    struct making *making;
-    struct query query;
-    uint64_t end_ns;      /* of the amendments that count */
+    struct query query;      /* of the run, whose range the steps change */
+    uint64_t from_ns, to_ns; /* of the trades that are asked about */
+    uint64_t end_ns;         /* of the amendments that count */
+    struct changes changes;
+    struct unpacked **note; /* the amendments point into these */
+    uint32_t notes, notes_room;
     struct amendment *at; /* after they are collected: by time */
     uint32_t n, room;
-    struct search *search; /* by id, venue and time */
-    uint32_t searches;
+    struct lookup *lookup; /* by hash, key and time */
+    uint32_t lookups;
+    uint32_t *first_lookup; /* by the high bits of the hash */
+    unsigned hash_shift;
     uint32_t *open; /* the numbers of the amendments that the current step looks for */
-    uint32_t opens;
-    uint32_t waiting; /* the steps have not reached so many amendments yet */
+    uint32_t opens, steps;
 };
 
 static int compare_moments(const struct moment *a, const struct moment *b)
@@ -77,662 +57,584 @@ static int compare_moments(const struct moment *a, const struct moment *b)
         ?: COMPARE(a->index, b->index) ?: COMPARE(a->slot, b->slot);
 }
 
-static int compare_wanted(const struct search *s, const struct id *id, uint32_t venue)
+/* --- collecting amendments -------------------------------------------------------------------- */
+
+static int add_amendment(struct finding *f, const struct noted *a)
 {
-    return memcmp(&s->of->names, id, sizeof *id) ?: COMPARE(s->venue, venue);
+    const int64_t symbol = names_get(&f->changes.symbols, 0, a->text, a->end[SYMBOL]);
+
+    if (f->n == AMENDMENTS_MAX)
+        return -EMLINK;
+    if (symbol < 0 || !ALLOC_GROW(f->at, f->room, f->n + 1))
+        return -ENOMEM;
+    f->at[f->n++] = (struct amendment){ .noted = a, .symbol = (uint32_t)symbol };
+    return 0;
 }
 
-static int by_wanted(const void *a, const void *b)
+static int collect_segment(struct finding *f, struct run *r, struct part *segment, bool may_read)
 {
-    const struct search *x = a, *y = b;
+    struct unpacked *cached;
+    int e = ALLOC_GROW(f->note, f->notes_room, f->notes + 1)
+                ? noted_get(r, segment, may_read, &f->changes.may_hide_trades, &cached)
+                : -ENOMEM;
 
-    return compare_wanted(x, &y->of->names, y->venue) ?: COMPARE(x->of, y->of);
+    if (e != 0 || cached == NULL)
+        return e;
+    f->note[f->notes++] = cached;
+    const struct buffer *note = cached->data;
+
+    for (size_t at = 0; e == 0 && at < note->bytes;) {
+        const struct noted *a = (const struct noted *)(note->data + at);
+
+        if (a->at.ns >= f->from_ns && a->at.ns < f->end_ns)
+            e = run_count(r) ?: add_amendment(f, a);
+        at += noted_bytes(a);
+    }
+    return e;
+}
+
+static void drop_collected(struct finding *f)
+{
+    while (f->notes > 0)
+        unpacked_put(f->note[--f->notes]);
+    f->n = 0;
+}
+
+static int collect(void *finding, struct run *r)
+{
+    struct finding *f = finding;
+    struct part_list segments;
+    int e = search_segments(r, PART_HAS_AMENDMENTS, &segments);
+
+    drop_collected(f);
+    for (size_t i = 0; e == 0 && i < segments.n; i++)
+        e = collect_segment(f, r, segments.at[i], true);
+    parts_put(&segments);
+    return e;
+}
+
+/* --- the table of lookups --------------------------------------------------------------------- */
+
+static uint64_t hash_of(struct wire symbol, struct wire id)
+{
+    return XXH3_64bits_withSeed(id.at, wire_left(&id), XXH3_64bits(symbol.at, wire_left(&symbol)));
+}
+
+static int compare_texts(struct wire a, struct wire b)
+{
+    return COMPARE(wire_left(&a), wire_left(&b))
+               ?: (wire_left(&a) > 0 ? memcmp(a.at, b.at, wire_left(&a)) : 0);
+}
+
+static struct key key_of(const struct noted *a, enum text id)
+{
+    return (struct key){ text_of(a, SYMBOL), text_of(a, id), text_of(a, SOURCE), text_of(a, VENUE),
+                         .has_any_venue = false };
+}
+
+static struct key wanted_by(const struct finding *f, const struct lookup *l)
+{
+    struct key key = key_of(f->at[l->amendment].noted, NAMED_ID);
+
+    key.has_any_venue = wire_left(&key.venue) == 0;
+    if (l->wants_no_venue)
+        key.venue.end = key.venue.at;
+    return key;
+}
+
+static int compare_keys(struct key a, struct key b)
+{
+    return compare_texts(a.id, b.id) ?: compare_texts(a.symbol, b.symbol)
+        ?: compare_texts(a.source, b.source) ?: COMPARE(a.has_any_venue, b.has_any_venue)
+        ?: compare_texts(a.venue, b.venue);
+}
+
+static int compare_lookup(const struct finding *f, const struct lookup *l, uint64_t hash,
+                          const struct key *key)
+{
+    return COMPARE(l->hash, hash) ?: compare_keys(wanted_by(f, l), *key);
+}
+
+static int by_wanted(const void *a, const void *b, void *finding)
+{
+    const struct lookup *x = a, *y = b;
+
+    return COMPARE(x->hash, y->hash) ?: compare_keys(wanted_by(finding, x), wanted_by(finding, y))
+        ?: COMPARE(x->amendment, y->amendment);
 }
 
 static int by_time(const void *a, const void *b)
 {
-    return compare_moments(&((const struct amendment *)a)->at, &((const struct amendment *)b)->at);
-}
-
-/* The amendment that decides about a trade comes last: a cancel, or else the newest correction. */
-static int by_trade(const void *a, const void *b)
-{
     const struct amendment *x = a, *y = b;
 
-    return COMPARE(x->trade.index, y->trade.index) ?: COMPARE(x->trade.slot, y->trade.slot)
-        ?: COMPARE(x->at.rank, y->at.rank) ?: compare_moments(&x->at, &y->at);
+    return compare_moments(&x->noted->at, &y->noted->at);
 }
 
-static struct id id_of(const struct detail *d, uint32_t field)
-{
-    struct id id = { d->source, d->symbol, MIN(detail_bytes(d, field), sizeof id.text), { 0 } };
-
-    if (id.bytes > 0)
-        memcpy(id.text, d->text[field], id.bytes);
-    return id;
-}
-
-static int64_t venue_of(struct making *m, const struct detail *d)
-{
-    const size_t bytes = detail_bytes(d, sluice_v1_Trade_venue_tag);
-
-    return bytes > 0 ? names_get_hinted(&m->names, &m->venue_hint, 0,
-                                        d->text[sluice_v1_Trade_venue_tag], bytes)
-                     : VENUE_NONE;
-}
-
-static struct moment moment_of(const struct event_out *event, const struct detail *d,
-                               enum rank rank)
-{
-    return (struct moment){ .ns = event->time_ns,
-                            .sequence = d->number[sluice_v1_Trade_sequence_tag],
-                            .index = event->index,
-                            .slot = (uint16_t)event->slot,
-                            .rank = (uint16_t)rank };
-}
-
-/* --- collecting amendments -------------------------------------------------------------------- */
-
-/* Keeps what a correction gives its trade. */
-static int keep_values(struct changes *c, const struct event_out *event, const struct detail *d,
-                       struct change *change)
-{
-    const struct wire extra =
-        wire_find(wire_init(event->event, event->event_bytes), sluice_v1_Event_extra_tag);
-    uint8_t *to;
-
-    if (!ALLOC_GROW(c->values, c->values_room, c->values_bytes + VALUES_BYTES + wire_left(&extra)))
-        return -ENOMEM;
-    change->values_at = c->values_bytes;
-    to = c->values + c->values_bytes;
-    for (unsigned field = sluice_v1_Trade_price_tag; field <= sluice_v1_Trade_size_scale_tag;
-         field++)
-        to = wire_put_number(to, field, d->number[field]);
-    to =
-        wire_copy_bytes(to, sluice_v1_Trade_conditions_tag, d->text[sluice_v1_Trade_conditions_tag],
-                        detail_bytes(d, sluice_v1_Trade_conditions_tag));
-    change->values_bytes = (uint32_t)(to - c->values - change->values_at);
-    change->extra_bytes = (uint32_t)wire_left(&extra);
-    if (change->extra_bytes > 0)
-        memcpy(to, extra.at, change->extra_bytes);
-    c->values_bytes += change->values_bytes + change->extra_bytes;
-    return 0;
-}
-
-static int collect_event(void *arg, const struct event_out *event)
-{
-    struct finding *f = arg;
-    struct making *m = f->making;
-    struct amendment *a;
-    struct detail d;
-    const bool is_trade = making_is_trade(event);
-    const int e = !is_trade && event->time_ns >= m->query.from_ns && event->time_ns < f->end_ns
-                      ? making_detail(m, event, sluice_v1_Event_trade_tag, &d)
-                      : 0;
-
-    m->has_hidden_trades |= is_trade;
-    if (e <= 0)
-        return e;
-    const bool cancels = detail_bytes(&d, sluice_v1_Trade_cancels_tag) > 0;
-    const int64_t venue = venue_of(m, &d);
-
-    if (f->n == AMENDMENTS_MAX)
-        return -EMLINK;
-    if (venue < 0 || !ALLOC_GROW(f->at, f->room, f->n + 1))
-        return -ENOMEM;
-    a = &f->at[f->n++];
-    *a = (struct amendment){
-        .names = id_of(&d, cancels ? sluice_v1_Trade_cancels_tag : sluice_v1_Trade_corrects_tag),
-        .own = id_of(&d, sluice_v1_Trade_trade_id_tag),
-        .venue = (uint32_t)venue,
-        .trade_ns_min = MAX(daily_numbers_begin_ns(event, DAILY_CANCEL),
-                            event->time_ns - MIN(event->time_ns, AMENDMENTS_WINDOW_NS)),
-        .at = moment_of(event, &d, cancels ? RANK_CANCEL : RANK_CORRECTION),
-        .change = { .is_cancelled = cancels,
-                    .by = { .index = event->index, .slot = event->slot },
-                    .by_ns = event->time_ns },
-    };
-    a->change.is_cancelled |= !making_trade(m, &d, &a->change.trade);
-    return cancels ? 0 : keep_values(&m->changes, event, &d, &a->change);
-}
-
-/* Reads the amendments of a part in [from_ns, to_ns). */
-struct reading {
-    struct making *making;
-    int (*each)(void *arg, const struct event_out *event); /* NULL: it only sets `has_any` */
-    void *arg;
-    struct opened *part;
-    uint64_t from_ns, to_ns;
-    bool has_any;
-};
-
-static int read_event(void *arg, const struct event_out *event, bool matches)
-{
-    const struct reading *r = arg;
-
-    return r->each(r->arg, event);
-}
-
-/* Reads the minutes that have amendments. Those with few events between them are read together. */
-static int read_row(void *arg, uint32_t row)
-{
-    struct reading *r = arg;
-    uint64_t from_ns = 0, to_ns = 0, between = 0;
-    struct index_count count;
-    struct index_list l;
-    int e = index_counts_open(&l, r->part->index, row);
-
-    while (e == 0 && (e = index_counts_next(&l, &count)) == 1) {
-        const uint64_t ns = count.minute * INDEX_MINUTE_NS;
-
-        e = 0;
-        if (ns >= r->to_ns)
-            break;
-        between += count.events;
-        if (!opened_wants(r->part, count.kind) || count.minute < r->from_ns / INDEX_MINUTE_NS)
-            continue;
-        r->has_any = true;
-        if (r->each == NULL)
-            return 0;
-        if (to_ns == 0 || (ns >= to_ns && between > BETWEEN_EVENTS)) {
-            e = making_read(r->making, r->part, row, from_ns, to_ns, read_event, r);
-            from_ns = MAX(ns, r->from_ns);
-        }
-        to_ns = ns + MIN(r->to_ns - ns, INDEX_MINUTE_NS);
-        between = 0;
-    }
-    return e ?: making_read(r->making, r->part, row, from_ns, to_ns, read_event, r);
-}
-
-/* Asks only the counts, which a summary has, too. */
-static int has_any(struct making *m, struct opened *o, uint64_t from_ns, uint64_t to_ns, bool *ret)
-{
-    struct reading r = { .making = m, .part = o, .from_ns = from_ns, .to_ns = to_ns };
-    int e = 0;
-
-    if (opened_wants_any(o))
-        e = query_rows(&m->query, o->index, read_row, &r);
-    *ret = r.has_any;
-    return e;
-}
-
-static int read_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
-{
-    struct reading *r = arg;
-    bool any;
-    const int e = has_any(r->making, o, from_ns, to_ns, &any);
-
-    r->part = o;
-    r->from_ns = from_ns;
-    r->to_ns = to_ns;
-    return e != 0 || !any ? e : making_rows(r->making, o, read_row, r);
-}
-
-/* All amendments of a segment for the query's symbols and sources, each as a struct event_out and
- * its bytes. They are cached, because every page of an answer looks at the week after it. */
-struct copies {
-    uint8_t *data;
-    size_t bytes, room;
-};
-
-static void copies_free(void *copies)
-{
-    free(((struct copies *)copies)->data);
-    free(copies);
-}
-
-static int add_copy(void *arg, const struct event_out *event)
-{
-    struct copies *c = arg;
-
-    if (!ALLOC_GROW(c->data, c->room, c->bytes + sizeof *event + event->event_bytes))
-        return -ENOMEM;
-    memcpy(mempcpy(c->data + c->bytes, event, sizeof *event), event->event, event->event_bytes);
-    c->bytes += sizeof *event + event->event_bytes;
-    return 0;
-}
-
-static int get_copies(struct making *m, struct opened *o, struct unpacked **ret)
-{
-    const struct whole_minutes all = { 0, UINT64_MAX };
-    const struct unpacked_key key = visible_key(o, m->run.query, all, UNPACKED_AMENDMENTS, 0);
-    struct copies *c;
-
-    *ret = unpacked_get(key);
-    if (*ret != NULL)
-        return 0;
-    c = calloc(1, sizeof *c);
-    if (c == NULL)
-        return -ENOMEM;
-    const int e = visible_walk(&m->run, o->part, all, read_part,
-                               &(struct reading){ .making = m, .each = add_copy, .arg = c });
-
-    if (e != 0) {
-        copies_free(c);
-        return e;
-    }
-    *ret = unpacked_add(key, c, sizeof *c + c->room, copies_free);
-    return *ret != NULL ? 0 : -ENOMEM;
-}
-
-static int collect_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
-{
-    struct finding *f = arg;
-    struct reading uncached = { .making = f->making, .each = collect_event, .arg = f };
-    struct unpacked *cached = NULL;
-    struct event_out event;
-    bool any;
-
-    if (o->part->memory != NULL || o->part->form == PART_FRAME || !opened_is_whole(o, &f->query))
-        return read_part(&uncached, o, from_ns, to_ns);
-    int e = has_any(f->making, o, from_ns, to_ns, &any);
-
-    if (e == 0 && any)
-        e = get_copies(f->making, o, &cached);
-    const struct copies *c = cached != NULL ? cached->data : NULL;
-
-    for (size_t at = 0; e == 0 && c != NULL && at < c->bytes;
-         at += sizeof event + event.event_bytes) {
-        memcpy(&event, c->data + at, sizeof event);
-        event.event = c->data + at + sizeof event;
-        if (event.time_ns >= from_ns && event.time_ns < to_ns)
-            e = run_count(&f->making->run) ?: collect_event(f, &event);
-    }
-    unpacked_put(cached);
-    return e;
-}
-
-static int collect(struct making *m, void *arg)
-{
-    struct finding *f = arg;
-    int e = 0;
-
-    f->n = 0;
-    for (size_t i = 0; e == 0 && i < m->run.list.n; i++) {
-        struct part *part = m->run.list.at[i];
-
-        e = making_part_has(&m->run, part, PART_HAS_AMENDMENTS);
-        if (e == 1)
-            e = run_aggregate_part(&m->run, &(struct aggregate){ .add = collect_part, .arg = f },
-                                   part);
-    }
-    return e;
-}
-
-/* --- finding their trades --------------------------------------------------------------------- */
-
-/* Tells the next search for this id and venue about an event that has them. */
-static void offer_to(struct finding *f, const struct id *id, uint32_t venue,
+/* Tells the next lookup for this key about an event that has it. */
+static void offer_to(struct finding *f, uint64_t hash, const struct key *key,
                      const struct moment *at)
 {
-    uint32_t low = 0, high = f->searches;
+    const uint32_t end = f->first_lookup[(hash >> f->hash_shift) + 1];
+    uint32_t low = f->first_lookup[hash >> f->hash_shift], high = end;
 
     while (low < high) {
         const uint32_t middle = low + (high - low) / 2;
-        const struct search *s = &f->search[middle];
+        const struct lookup *l = &f->lookup[middle];
 
-        if ((compare_wanted(s, id, venue) ?: compare_moments(&s->of->at, at)) <= 0)
+        if ((compare_lookup(f, l, hash, key)
+                 ?: compare_moments(&f->at[l->amendment].noted->at, at)) <= 0)
             low = middle + 1;
         else
             high = middle;
     }
-    if (low == f->searches || compare_wanted(&f->search[low], id, venue) != 0)
+    struct lookup *l = &f->lookup[low];
+
+    if (low == end || compare_lookup(f, l, hash, key) != 0)
         return;
-    if (compare_moments(&f->search[low].found, at) < 0)
-        f->search[low].found = *at;
-    if (compare_moments(&f->search[low].of->named, at) < 0)
-        f->search[low].of->named = *at;
+    if (compare_moments(&l->found, at) < 0)
+        l->found = *at;
+    if (compare_moments(&f->at[l->amendment].named, at) < 0)
+        f->at[l->amendment].named = *at;
 }
 
-static void offer(struct finding *f, const struct id *id, uint32_t venue, const struct moment *at)
+static void offer(struct finding *f, struct key key, struct moment at)
 {
-    offer_to(f, id, venue, at);
-    offer_to(f, id, VENUE_ANY, at);
+    const uint64_t hash = hash_of(key.symbol, key.id);
+
+    offer_to(f, hash, &key, &at);
+    key.venue.end = key.venue.at;
+    key.has_any_venue = true;
+    offer_to(f, hash, &key, &at);
 }
 
-static int offer_trade(void *arg, const struct event_out *event)
+static bool is_looked_up(const struct finding *f, uint64_t hash)
 {
-    struct finding *f = arg;
-    struct detail d;
-    const int e = !f->making->has_hidden_trades || making_is_trade(event)
-                      ? making_detail(f->making, event, sluice_v1_Event_trade_tag, &d)
-                      : 0;
-    const int64_t venue = e == 1 ? venue_of(f->making, &d) : e;
+    const uint32_t *first = &f->first_lookup[hash >> f->hash_shift];
 
-    if (e == 1 && venue >= 0) {
-        const struct id id = id_of(&d, sluice_v1_Trade_trade_id_tag);
-        const struct moment at = moment_of(event, &d, RANK_TRADE);
+    return first[0] < first[1] && f->lookup[first[0]].hash <= hash &&
+           hash <= f->lookup[first[1] - 1].hash;
+}
 
-        offer(f, &id, (uint32_t)venue, &at);
+static int begin_lookups(struct finding *f)
+{
+    f->hash_shift = (unsigned)__builtin_clzll(2 * f->n + 1024);
+    const uint32_t slots = 1u << (64 - f->hash_shift);
+
+    f->first_lookup = calloc(slots + 1, sizeof *f->first_lookup);
+    f->lookup = malloc(2 * f->n * sizeof *f->lookup);
+    f->open = malloc(f->n * sizeof *f->open);
+    if (f->first_lookup == NULL || f->lookup == NULL || f->open == NULL)
+        return -ENOMEM;
+    qsort(f->at, f->n, sizeof *f->at, by_time);
+    for (uint32_t i = 0; i < f->n; i++) {
+        const struct key key = key_of(f->at[i].noted, NAMED_ID);
+        const uint64_t hash = hash_of(key.symbol, key.id);
+
+        for (unsigned k = 0; k < (wire_left(&key.venue) > 0 ? 2 : 1); k++) {
+            f->lookup[f->lookups++] =
+                (struct lookup){ .hash = hash, .amendment = i, .wants_no_venue = k == 1 };
+            f->first_lookup[(hash >> f->hash_shift) + 1]++;
+        }
     }
-    return (int)MIN(venue, 0);
+    for (uint32_t i = 0; i < slots; i++)
+        f->first_lookup[i + 1] += f->first_lookup[i];
+    qsort_r(f->lookup, f->lookups, sizeof *f->lookup, by_wanted, f);
+    for (uint32_t i = 0; i < f->n; i++) {
+        struct moment at = f->at[i].noted->at;
+
+        at.amendment = i;
+        if (at.rank == RANK_CORRECTION)
+            offer(f, key_of(f->at[i].noted, OWN_ID), at);
+    }
+    return 0;
 }
 
 /* Follows each amendment to its trade. */
 static void resolve(struct finding *f)
 {
-    for (struct search *s = f->search; s < f->search + f->searches; s++) {
-        if (s > f->search && compare_wanted(s - 1, &s->of->names, s->venue) == 0 &&
-            compare_moments(&s->found, &s[-1].found) < 0)
-            s->found = s[-1].found;
-        if (compare_moments(&s->of->named, &s->found) < 0)
-            s->of->named = s->found;
+    for (struct lookup *l = f->lookup; l < f->lookup + f->lookups; l++) {
+        if (l == f->lookup || l[-1].hash != l->hash ||
+            compare_keys(wanted_by(f, l - 1), wanted_by(f, l)) != 0)
+            continue;
+        if (compare_moments(&l->found, &l[-1].found) < 0)
+            l->found = l[-1].found;
+        if (compare_moments(&f->at[l->amendment].named, &l->found) < 0)
+            f->at[l->amendment].named = l->found;
     }
     for (struct amendment *a = f->at; a < f->at + f->n; a++) {
-        a->trade = a->named.rank == RANK_CORRECTION ? f->at[a->named.amendment].trade : a->named;
-        if (a->trade.ns < a->trade_ns_min)
-            a->trade = (struct moment){ 0 };
+        a->root = a->named.rank == RANK_CORRECTION ? f->at[a->named.amendment].root
+                  : a->named.rank == RANK_TRADE    ? (uint32_t)(a - f->at)
+                                                   : NO_TRADE;
+        if (a->root != NO_TRADE && f->at[a->root].named.ns < a->noted->trade_ns_min)
+            a->root = NO_TRADE;
     }
 }
 
-/* Narrows the query to the symbols of the open amendments, if it has room for them. */
-static void choose_symbols(struct finding *f)
+/* --- finding the trades ----------------------------------------------------------------------- */
+
+/* No trade before this time can be the one that the amendment names. */
+static uint64_t earliest_ns(const struct amendment *a)
 {
-    const struct query *range = &f->making->query;
-    uint32_t chosen[QUERY_NAMES_MAX], n = 0;
-
-    for (uint32_t k = 0; k < f->opens; k++) {
-        const uint32_t symbol = f->at[f->open[k]].names.symbol;
-        uint32_t i = 0;
-
-        while (i < n && chosen[i] != symbol)
-            i++;
-        if (i == QUERY_NAMES_MAX) {
-            assert(range->symbols == 0 || query_has_watch_list(range));
-            f->query.symbols = range->symbols;
-            return;
-        }
-        chosen[i] = symbol;
-        n += i == n;
-    }
-    for (uint32_t i = 0; i < n; i++) {
-        const struct name *name = &f->making->symbols.at[chosen[i]];
-
-        *(char *)mempcpy(f->query.symbol[i].text, name->text, name->bytes) = '\0';
-    }
-    f->query.symbols = n;
+    return MAX(a->noted->trade_ns_min, a->named.ns);
 }
 
-/* May a trade before that time still be the one that the amendment names? */
-static bool is_open(const struct amendment *a, uint64_t before_ns)
+/* Offers the trades of a scan. It restores only those whose ids an amendment may name. Returns 1 if
+ * no amendment needs this stripe, and so none needs an earlier one. */
+static int offer_scan(void *finding, struct scan *s)
 {
-    return MAX(a->trade_ns_min, a->named.ns) < before_ns;
-}
+    struct finding *f = finding;
+    uint32_t closed = 0;
 
-/* Opens the waiting amendments that the query's step has reached. If there are few in all, it
- * shortens the step instead of opening more than a query can name symbols. */
-static void open_reached(struct finding *f, bool only_resolved)
-{
-    struct query *q = &f->query;
+    while (closed < f->opens && earliest_ns(&f->at[f->open[closed]]) > s->part->time_max)
+        closed++;
+    if (closed == f->opens)
+        return 1;
+    for (const struct scan_row *row = s->row; row < s->row + s->rows; row++) {
+        const struct stripe_symbol *symbol = &s->stripe->symbol[row->symbol];
+        struct index_fields fields;
+        struct event_out event;
 
-    for (; f->waiting > 0 && f->at[f->waiting - 1].at.ns >= q->from_ns; f->waiting--) {
-        const struct amendment *a = &f->at[f->waiting - 1];
-
-        if ((only_resolved && a->trade.rank == RANK_NONE) || !is_open(a, q->to_ns))
+        if ((row->flags & ROW_HAS_TRADE_ID) == 0)
             continue;
-        if (f->opens == QUERY_NAMES_MAX && f->n <= FEW_AMENDMENTS &&
-            a->at.ns + STEP_NS_MIN < q->to_ns) {
-            q->from_ns = a->at.ns + 1;
-            return;
+        if (stripe_value(&s->vector[row->chunk][STRIPE_LAYOUT], row->row) != STRIPE_KEPT_WHOLE) {
+            const struct wire id = stripe_text(
+                scan_column(s, row->chunk, SCAN_TRADE, sluice_v1_Trade_trade_id_tag), row->row);
+
+            if (!is_looked_up(
+                    f, hash_of(at_most(wire_init(symbol->text, symbol->bytes), INDEX_SYMBOL_BYTES),
+                               at_most(id, EVENT_TRADE_ID_BYTES_MAX))))
+                continue;
         }
-        f->open[f->opens++] = f->waiting - 1;
+        const int e = scan_event(s, row, &event);
+
+        if (e < 0)
+            return e;
+        index_fields_of(&fields, &event);
+        if (fields.has_trade)
+            offer(f, noted_key(&fields), noted_moment(&event, &fields, RANK_TRADE));
     }
+    return 0;
 }
 
-/* Offers the trades of [from_ns, to_ns) in steps, the latest step first. It skips the times and
- * symbols in which no amendment has to look. */
-static int go_back(struct finding *f, uint64_t from_ns, uint64_t to_ns, bool only_resolved)
+static int by_latest(const void *a, const void *b)
 {
-    struct query *q = &f->query;
-    uint64_t step_ns = STEP_NS_MIN;
+    const struct part *x = *(struct part *const *)a, *y = *(struct part *const *)b;
+
+    return COMPARE(y->time_max, x->time_max);
+}
+
+static void sort_latest_first(struct part_list *list)
+{
+    if (list->n > 1)
+        qsort(list->at, list->n, sizeof(struct part *), by_latest);
+}
+
+/* Closes the amendments that need nothing from this segment on. Narrows q to the times and symbols
+ * in which the others have to look there, and returns whether there are any. */
+static bool narrow(struct finding *f, const struct part *segment, struct search_symbols *symbols,
+                   struct query *q)
+{
+    uint64_t first_ns = UINT64_MAX, last_ns = 0;
+    uint32_t kept = 0;
+
+    f->steps++;
+    for (uint32_t i = 0; i < f->opens; i++) {
+        const struct amendment *a = &f->at[f->open[i]];
+        struct name *symbol = &f->changes.symbols.at[a->symbol];
+
+        if (earliest_ns(a) > MIN(segment->time_max, q->to_ns - 1))
+            continue;
+        f->open[kept++] = f->open[i];
+        if (a->noted->at.ns < MAX(segment->time_min, q->from_ns))
+            continue;
+        first_ns = MIN(first_ns, earliest_ns(a));
+        last_ns = MAX(last_ns, a->noted->at.ns);
+        if (!symbols->are_too_many && symbol->uses != f->steps) {
+            symbol->uses = f->steps;
+            search_symbols_add(symbols, symbol->text, symbol->bytes);
+        }
+    }
+    f->opens = kept;
+    if (first_ns > last_ns)
+        return false;
+    q->from_ns = MAX(q->from_ns, first_ns);
+    q->to_ns = MIN(q->to_ns - 1, last_ns) + 1;
+    search_symbols_apply(symbols, q);
+    return true;
+}
+
+static int offer_segment(struct finding *f, struct run *r, struct part *segment)
+{
+    struct query q = f->query;
+    struct search_symbols symbols = { 0 };
+    struct part_list stripes = { 0 };
     int e = 0;
 
-    f->opens = 0;
-    f->waiting = f->n;
-    for (q->to_ns = to_ns; e == 0 && (f->opens > 0 || f->waiting > 0); q->to_ns = q->from_ns) {
-        const uint64_t read_before = f->making->result->events_read;
-        uint32_t kept = 0;
+    r->query = &q;
+    if (narrow(f, segment, &symbols, &q) && !run_excludes(r, segment)) {
+        const struct scan_wish wish = { &q, q.from_ns, q.to_ns,
+                                        EVENT_TOP_BIT(sluice_v1_Event_source_tag) |
+                                            TRADE_BIT(trade_id) | TRADE_BIT(venue) |
+                                            TRADE_BIT(sequence),
+                                        .needs_places = true };
 
-        if (f->opens == 0)
-            q->to_ns = MIN(q->to_ns, f->at[f->waiting - 1].at.ns + 1);
-        if (q->to_ns <= from_ns)
-            break;
-        q->from_ns = q->to_ns - MIN(step_ns, q->to_ns - from_ns);
-        open_reached(f, only_resolved);
-        if (f->opens == 0)
-            continue;
-        choose_symbols(f);
-        e = making_events(f->making, q, offer_trade, f);
-        for (uint32_t i = 0; i < f->opens; i++)
-            if (is_open(&f->at[f->open[i]], q->from_ns))
-                f->open[kept++] = f->open[i];
-        f->opens = kept;
-        step_ns = f->making->result->events_read - read_before < STEP_EVENTS
-                      ? MIN(4 * step_ns, AMENDMENTS_WINDOW_NS)
-                      : MAX(step_ns / 4, STEP_NS_MIN);
+        e = stripes_list(r, segment, &stripes);
+        sort_latest_first(&stripes);
+        e = e ?: scans_visit(r, &stripes, &wish, offer_scan, f);
     }
+    r->query = &f->query;
+    parts_put(&stripes);
+    watch_list_fini(&symbols.list);
+    return e < 0 ? e : r->result->late || r->result->full;
+}
+
+/* Offers the trades of the run's range. After the range that is asked about, only those amendments
+ * look that have found a trade in it. */
+static int go_back(void *finding, struct run *r)
+{
+    struct finding *f = finding;
+    const bool is_after = f->query.from_ns >= f->to_ns;
+    uint32_t waiting = f->n;
+    struct part_list segments;
+    int e = search_segments(r, 0, &segments);
+
+    f->opens = 0;
+    sort_latest_first(&segments);
+    for (size_t i = 0; e == 0 && i < segments.n; i++) {
+        for (; waiting > 0 && f->at[waiting - 1].noted->at.ns >= segments.at[i]->time_min;
+             waiting--)
+            if (!is_after || f->at[waiting - 1].root != NO_TRADE)
+                f->open[f->opens++] = waiting - 1;
+        e = offer_segment(f, r, segments.at[i]);
+    }
+    parts_put(&segments);
     return e;
 }
 
-static void begin_searches(struct finding *f)
+static int find_trades(struct finding *f, struct parts *p, struct query_result *result)
 {
-    qsort(f->at, f->n, sizeof *f->at, by_time);
-    for (struct amendment *a = f->at; a < f->at + f->n; a++) {
-        const bool has_venue = a->venue != VENUE_NONE;
-
-        a->at.amendment = (uint32_t)(a - f->at);
-        f->search[f->searches++] = (struct search){ a, .venue = has_venue ? a->venue : VENUE_ANY };
-        if (has_venue)
-            f->search[f->searches++] = (struct search){ a, .venue = VENUE_NONE };
-    }
-    qsort(f->search, f->searches, sizeof *f->search, by_wanted);
-    for (const struct amendment *a = f->at; a < f->at + f->n; a++)
-        if (a->at.rank == RANK_CORRECTION)
-            offer(f, &a->own, a->venue, &a->at);
-}
-
-static int find_trades(struct finding *f)
-{
-    const struct query *range = &f->making->query;
+    const uint64_t first_ns = f->at[0].noted->at.ns, last_ns = f->at[f->n - 1].noted->at.ns;
+    struct query *q = &f->query;
     int e;
 
-    begin_searches(f);
-    f->query.amendments = f->making->has_hidden_trades ? AMENDMENTS_TOO : AMENDMENTS_NONE;
-    e = go_back(f, range->from_ns, range->to_ns, false);
+    q->amendments = AMENDMENTS_TOO; /* see changes.may_hide_trades */
+    q->from_ns = MAX(f->from_ns, first_ns - MIN(first_ns, AMENDMENTS_WINDOW_NS));
+    q->to_ns = MIN(f->to_ns, last_ns + 1);
+    e = search_run(p, q, result, go_back, f);
     resolve(f);
+    if (e != 0 || last_ns < f->to_ns)
+        return e;
     /* An id may have been used again after the range, and then an amendment names that trade. */
-    e = e ?: go_back(f, range->to_ns, UINT64_MAX, true);
+    q->from_ns = f->to_ns;
+    q->to_ns = last_ns + 1;
+    e = search_run(p, q, result, go_back, f);
     resolve(f);
     return e;
 }
 
-static void list_void(struct changes *c, const struct amendment *a, uint64_t time_ns)
+/* --- the changes ------------------------------------------------------------------------------ */
+
+static const struct moment *trade_of(const struct finding *f, uint32_t amendment)
 {
-    c->voids[c->voids_n++] = (struct void_row){ time_ns, a->names.source, a->names.symbol };
+    return &f->at[f->at[amendment].root].named;
+}
+
+/* The amendment that decides about a trade comes last: a cancel, or else the newest correction. */
+static int by_trade(const void *a, const void *b, void *finding)
+{
+    const struct finding *f = finding;
+    const uint32_t i = *(const uint32_t *)a, k = *(const uint32_t *)b;
+    const struct moment *x = trade_of(f, i), *y = trade_of(f, k);
+
+    return COMPARE(x->index, y->index) ?: COMPARE(x->slot, y->slot)
+        ?: COMPARE(f->at[i].noted->at.rank, f->at[k].noted->at.rank) ?: COMPARE(i, k);
+}
+
+static int add_void(struct changes *c, const struct amendment *a, const struct moment *at)
+{
+    const struct wire text = text_of(a->noted, SOURCE);
+    const int64_t source = names_get(&c->sources, 0, text.at, wire_left(&text));
+
+    if (source < 0 || !ALLOC_GROW(c->voids, c->voids_room, c->voids_n + 1))
+        return -ENOMEM;
+    c->voids[c->voids_n++] =
+        (struct void_row){ at->index,        at->slot,  sluice_v1_EventType_TRADE,
+                           (uint32_t)source, a->symbol, at->ns };
+    return 0;
+}
+
+/* A correction with invalid scales cancels its trade. */
+static int add_change(struct changes *c, const struct amendment *a, const struct moment *trade)
+{
+    const struct wire values = text_of(a->noted, VALUES), extra = text_of(a->noted, EXTRA);
+    const size_t bytes = wire_left(&values) + wire_left(&extra);
+    const struct moment *by = &a->noted->at;
+    struct change *change = &c->at[c->n++];
+    uint64_t number[FIELDS_NUMBERS];
+
+    (void)index_fields_numbers(number, values.at, (uint32_t)wire_left(&values));
+    const uint32_t price_scale = (uint32_t)number[sluice_v1_Trade_price_scale_tag];
+    const uint32_t size_scale = (uint32_t)number[sluice_v1_Trade_size_scale_tag];
+
+    *change = (struct change){ .index = trade->index,
+                               .slot = trade->slot,
+                               .is_cancelled = by->rank == RANK_CANCEL ||
+                                               MAX(price_scale, size_scale) > DECIMAL_SCALE_MAX,
+                               .by = { .index = by->index, .slot = by->slot },
+                               .by_ns = by->ns,
+                               .time_ns = trade->ns,
+                               .values_at = c->values_bytes,
+                               .values_bytes = (uint32_t)wire_left(&values),
+                               .extra_bytes = (uint32_t)wire_left(&extra) };
+    if (change->is_cancelled)
+        return add_void(c, a, trade);
+    change->trade =
+        (struct trade){ .price = decimal_of(wire_unzigzag(number[sluice_v1_Trade_price_tag]),
+                                            price_scale),
+                        .size = number[sluice_v1_Trade_size_tag],
+                        .size_scale = size_scale };
+    if (!ALLOC_GROW(c->values, c->values_room, c->values_bytes + bytes + 1))
+        return -ENOMEM;
+    memcpy(c->values + c->values_bytes, values.at, bytes);
+    c->values_bytes += bytes;
+    return 0;
 }
 
 static int list_changes(struct finding *f)
 {
-    struct making *m = f->making;
+    struct changes *c = &f->changes;
+    uint32_t *order = f->open, n = 0;
     int e = 0;
 
-    m->changes.at = malloc(f->n * sizeof *m->changes.at);
-    m->changes.voids = malloc(2 * f->n * sizeof *m->changes.voids);
-    if (m->changes.at == NULL || m->changes.voids == NULL)
-        return -ENOMEM;
-    qsort(f->at, f->n, sizeof *f->at, by_trade);
-    for (struct amendment *a = f->at; e == 0 && a < f->at + f->n; a++) {
-        if (a->at.ns < m->query.to_ns)
-            list_void(&m->changes, a, a->at.ns);
-        if (a->trade.rank == RANK_NONE || a->trade.ns >= m->query.to_ns ||
-            (a + 1 < f->at + f->n && compare_moments(&a->trade, &a[1].trade) == 0))
-            continue;
-        a->change.index = a->trade.index;
-        a->change.slot = a->trade.slot;
-        a->change.time_ns = a->trade.ns;
-        m->changes.at[m->changes.n++] = a->change;
-        if (a->change.is_cancelled)
-            list_void(&m->changes, a, a->trade.ns);
-        e = making_stale(m, a->names.symbol, a->trade.ns);
+    for (uint32_t i = 0; e == 0 && i < f->n; i++) {
+        if (f->at[i].noted->at.ns < f->to_ns)
+            e = add_void(c, &f->at[i], &f->at[i].noted->at);
+        if (f->at[i].root != NO_TRADE && trade_of(f, i)->ns < f->to_ns)
+            order[n++] = i;
     }
+    qsort_r(order, n, sizeof *order, by_trade, f);
+    c->at = malloc((n + 1) * sizeof *c->at);
+    if (c->at == NULL)
+        return -ENOMEM;
+    for (uint32_t i = 0; e == 0 && i < n; i++)
+        if (i + 1 == n || compare_moments(trade_of(f, order[i]), trade_of(f, order[i + 1])) != 0)
+            e = add_change(c, &f->at[order[i]], trade_of(f, order[i]));
     return e;
 }
 
 /* ahead_ns: so long after the range, amendments still count. */
-static int find(struct making *m, uint64_t ahead_ns)
+static void finding_init(struct finding *f, const struct query *asked, uint64_t ahead_ns)
 {
-    struct finding f = { .making = m, .query = m->query };
-    struct query *q = &f.query;
-    int e;
+    struct query *q = &f->query;
 
-    f.end_ns = q->to_ns + MIN(ahead_ns, UINT64_MAX - q->to_ns);
-    /* With whole minutes, a pack's summary tells whether its frames are needed. */
-    q->from_ns -= q->from_ns % INDEX_MINUTE_NS;
-    q->to_ns = f.end_ns +
-               MIN(INDEX_MINUTE_NS - 1 - (f.end_ns - 1) % INDEX_MINUTE_NS, UINT64_MAX - f.end_ns);
+    *f = (struct finding){ .query = *asked, .from_ns = asked->from_ns, .to_ns = asked->to_ns };
+    q->to_ns = f->end_ns = q->to_ns + MIN(ahead_ns, UINT64_MAX - q->to_ns);
     q->type[0] = sluice_v1_EventType_TRADE;
     q->types = 1;
     q->amendments = AMENDMENTS_ONLY;
     q->match = NULL;
-    q->needed_at = NULL;
     q->frames = NULL;
     q->skips = NULL;
-    e = making_run(m, q, collect, &f);
-    m->changes.amendments = f.n;
-    if (e == 0 && f.n > 0) {
-        f.search = malloc(2 * f.n * sizeof *f.search);
-        f.open = malloc(f.n * sizeof *f.open);
-        e = f.search != NULL && f.open != NULL ? find_trades(&f) : -ENOMEM;
-        e = e ?: list_changes(&f);
-    }
-    free(f.at);
-    free(f.search);
-    free(f.open);
-    if (m->has_hidden_trades)
-        m->query.amendments = AMENDMENTS_TOO;
-    return e;
 }
 
-int amendments_find(struct making *m) { return find(m, AMENDMENTS_WINDOW_NS); }
-
-static int find_alone(struct parts *p, const struct query *q, uint64_t ahead_ns,
-                      struct query_result *result, struct changes *ret)
+static void finding_fini(struct finding *f)
 {
-    struct making *m = calloc(1, sizeof *m);
+    drop_collected(f);
+    amendments_fini(&f->changes);
+    free(f->note);
+    free(f->at);
+    free(f->open);
+}
+
+static int find(struct parts *p, const struct query *q, uint64_t ahead_ns,
+                struct query_result *result, struct changes *ret)
+{
+    struct finding f;
     int e;
 
-    if (m == NULL)
-        return -ENOMEM;
-    m->parts = p;
-    m->query = *q;
-    m->result = result;
-    e = find(m, ahead_ns);
-    if (e == 0) {
-        *ret = m->changes;
-        ret->sources = m->names;
-        ret->symbols = m->symbols;
-        m->changes = (struct changes){ 0 };
-        m->names = m->symbols = (struct names){ 0 };
+    finding_init(&f, q, ahead_ns);
+    e = search_run(p, &f.query, result, collect, &f);
+    f.changes.amendments = f.n;
+    if (e == 0 && f.n > 0) {
+        e = begin_lookups(&f) ?: find_trades(&f, p, result);
+        free(f.lookup);
+        free(f.first_lookup);
+        e = e ?: list_changes(&f) ?: changes_sort(&f.changes);
     }
-    making_fini(m);
-    free(m);
+    if (e == 0) {
+        *ret = f.changes;
+        f.changes = (struct changes){ 0 };
+    }
+    finding_fini(&f);
     return e;
 }
 
 int amendments_of(struct parts *p, const struct query *q, struct query_result *result,
                   struct changes *ret)
 {
-    return find_alone(p, q, AMENDMENTS_WINDOW_NS, result, ret);
+    return find(p, q, AMENDMENTS_WINDOW_NS, result, ret);
 }
 
 int amendments_within(struct parts *p, const struct query *q, struct query_result *result,
                       struct changes *ret)
 {
-    return find_alone(p, q, 0, result, ret);
+    return find(p, q, 0, result, ret);
 }
 
-/* --- applying the changes --------------------------------------------------------------------- */
+struct probe {
+    struct finding finding;
+    bool may_read;
+};
 
-void amendments_fini(struct changes *c)
+static int find_correction(void *arg, struct run *r)
 {
-    free(c->at);
-    free(c->voids);
-    free(c->values);
-    free(c->corrected);
-    names_fini(&c->sources);
-    names_fini(&c->symbols);
-    *c = (struct changes){ 0 };
+    struct probe *probe = arg;
+    struct finding *f = &probe->finding;
+    struct part_list segments;
+    int e = search_segments(r, PART_HAS_AMENDMENTS, &segments);
+
+    for (size_t i = 0; e == 0 && i < segments.n; i++) {
+        drop_collected(f);
+        e = collect_segment(f, r, segments.at[i],
+                            probe->may_read && segments.at[i]->segment.tier < SEALED_COLD);
+        for (uint32_t k = 0; e == 0 && k < f->n; k++)
+            e = f->at[k].noted->at.rank == RANK_CORRECTION;
+    }
+    parts_put(&segments);
+    return e;
 }
 
-static int by_place(const void *key, const void *element)
+bool amendments_may_correct(struct parts *p, const struct query *q, bool may_read)
 {
-    const struct event_out *event = key;
-    const struct change *c = element;
+    struct probe probe = { .may_read = may_read };
+    struct query_result result = { 0 };
+    const struct tiers_hole *hole = NULL; /* the answer may end before it needs that pack */
 
-    return COMPARE(event->index, c->index) ?: COMPARE(event->slot, c->slot);
+    finding_init(&probe.finding, q, AMENDMENTS_WINDOW_NS);
+    probe.finding.query.hole = &hole;
+    const int e = search_run(p, &probe.finding.query, &result, find_correction, &probe);
+
+    finding_fini(&probe.finding);
+    return e != 0;
 }
 
-const struct change *amendments_change(const struct changes *c, const struct event_out *trade)
+int amendments_find(struct making *m)
 {
-    return c->n > 0 ? bsearch(trade, c->at, c->n, sizeof *c->at, by_place) : NULL;
-}
+    struct changes *c = &m->changes;
+    int e = amendments_of(m->parts, &m->query, m->result, c);
 
-bool amendments_change_row(const struct changes *c, const struct scan *scan,
-                           const struct scan_row *row)
-{
-    if (c->n == 0 || (row->flags & ROW_HAS_TRADE_ID) == 0)
-        return false;
-    const struct query_place at = scan_place(scan, row);
+    m->has_hidden_trades = c->may_hide_trades;
+    if (m->has_hidden_trades)
+        m->query.amendments = AMENDMENTS_TOO;
+    for (struct change *change = c->at; e == 0 && change < c->at + c->n; change++) {
+        if (!change->is_cancelled) {
+            const struct wire text =
+                wire_find(wire_init(c->values + change->values_at, change->values_bytes),
+                          sluice_v1_Trade_conditions_tag);
 
-    return amendments_change(c, &(struct event_out){ .index = at.index, .slot = at.slot }) != NULL;
-}
-
-int amendments_correct(struct changes *c, const struct change *change,
-                       const struct event_out *trade, struct event_out *ret)
-{
-    const uint32_t values = 1u << sluice_v1_Trade_price_tag |
-                            1u << sluice_v1_Trade_price_scale_tag | 1u << sluice_v1_Trade_size_tag |
-                            1u << sluice_v1_Trade_size_scale_tag |
-                            1u << sluice_v1_Trade_conditions_tag;
-    const struct wire event = wire_init(trade->event, trade->event_bytes);
-    const struct wire extra = wire_find(event, sluice_v1_Event_extra_tag);
-    const size_t room = trade->event_bytes + change->values_bytes + change->extra_bytes + 16;
-    uint64_t of_extra[FIELDS_NUMBERS];
-    uint8_t *detail, *to;
-
-    assert(!change->is_cancelled);
-    if (!ALLOC_GROW(c->corrected, c->corrected_room, 2 * room))
-        return -ENOMEM;
-    detail = c->corrected + room;
-    to = mempcpy(detail, c->values + change->values_at, change->values_bytes);
-    to = wire_copy_fields(to, wire_find(event, sluice_v1_Event_trade_tag), ~values);
-    const size_t detail_bytes = (size_t)(to - detail);
-
-    /* The producer's whole object has the old values, so the correction's takes its place. */
-    (void)index_fields_numbers(of_extra, extra.at, (uint32_t)wire_left(&extra));
-    const bool is_whole = of_extra[sluice_v1_Extra_is_whole_tag] != 0;
-    const uint32_t replaced = is_whole ? 1u << sluice_v1_Event_extra_tag : 0;
-
-    to = wire_copy_fields(c->corrected, event, ~(1u << sluice_v1_Event_trade_tag | replaced));
-    *to++ = sluice_v1_Event_trade_tag << 3 | WIRE_LENGTH; /* also if its reader needs no field */
-    to = mempcpy(wire_put_varint(to, detail_bytes), detail, detail_bytes);
-    to = wire_copy_bytes(to, sluice_v1_Event_extra_tag,
-                         c->values + change->values_at + change->values_bytes,
-                         is_whole ? change->extra_bytes : 0);
-    if (to - c->corrected > UINT16_MAX)
-        return -EMSGSIZE;
-    *ret = *trade;
-    ret->event = c->corrected;
-    ret->event_bytes = (uint32_t)(to - c->corrected);
-    return 0;
-}
-
-int amendments_match(struct changes *c, const struct change *change, const struct event_out *trade,
-                     const struct query *q)
-{
-    struct event_out corrected;
-
-    if (change->is_cancelled || q->match == NULL)
-        return !change->is_cancelled;
-    return amendments_correct(c, change, trade, &corrected) ?: q->match(q->match_arg, &corrected);
+            change->trade.rule = conditions_rule(&m->conditions, text.at, wire_left(&text));
+        }
+        e = making_stale(m, 0, change->time_ns);
+    }
+    return e;
 }

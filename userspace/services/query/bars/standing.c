@@ -8,52 +8,86 @@
 
 #include "base/alloc.h"
 #include "proto/event.pb.h"
-#include "query/engine/scan.h"
+#include "query/bars/search.h"
+#include "query/bars/superseded.h"
 #include "query/index/format/fields.h"
 
-#define WIDTH_NS_MIN NS_PER_S
-#define WIDTH_GROWTH 16u
+#define WIDTH_NS_MIN      NS_PER_MS
+#define WIDTH_NS_OF_PAGE  NS_PER_S /* its first window */
+#define WIDTH_GROWTH      16u
+#define WINDOW_VOIDS      250000u /* a window grows until it has about so many */
+#define DIFFERENCES_ADDED 65536u  /* to the counts at once */
 
 void standing_fini(struct standing *s) { amendments_fini(&s->changes); }
 
-/* Finds the changes of a window that begins with that time, or ends with it. A window with too many
- * amendments is narrowed, until the week after it is the reason. Returns as amendments_of(). */
+static bool wants(const struct query *q, uint8_t type)
+{
+    return q->types == 0 || memchr(q->type, type, q->types) != NULL;
+}
+
+static bool may_change(const struct query *q)
+{
+    return wants(q, sluice_v1_EventType_TRADE) || wants(q, sluice_v1_EventType_BAR);
+}
+
+/* Applies all rules. -EMLINK: the window has too many changes, and a narrower one may not. */
+static int find_changes(struct standing *s, struct parts *p, const struct query *window,
+                        struct query_result *result)
+{
+    struct changes *c = &s->changes;
+    int e = 0;
+
+    amendments_fini(c);
+    if (wants(window, sluice_v1_EventType_TRADE))
+        e = amendments_of(p, window, result, c);
+    if (e == -EMLINK && window->to_ns - window->from_ns < AMENDMENTS_WINDOW_NS / 100)
+        s->width_ns = WIDTH_NS_MIN; /* the week after it is the reason */
+    if (e == 0 && wants(window, sluice_v1_EventType_BAR))
+        e = superseded_drop(p, window, result, c);
+    return e ?: c->dropped > 0 ? changes_sort(c) : 0;
+}
+
+/* Each window collects the amendments of the week after it again. So it has to grow until its own
+ * are no fewer, or else the cost would be the square of their number. */
+static uint64_t next_width(const struct changes *c, uint64_t width_ns)
+{
+    const uint64_t wanted =
+        MIN(MAX(WINDOW_VOIDS, 2 * c->amendments), AMENDMENTS_MAX - c->amendments);
+    const uint64_t growth = wanted / (c->voids_n + 1);
+
+    return MIN(width_ns, UINT64_MAX / WIDTH_GROWTH) * MAX(1, MIN(growth, WIDTH_GROWTH));
+}
+
+/* Finds the changes of a window that begins with that time, or ends with it. Returns as
+ * amendments_of(). */
 static int move_window(struct standing *s, struct parts *p, const struct query *q, uint64_t ns,
                        bool newest_first, struct query_result *result)
 {
+    const uint64_t rest_ns = newest_first ? ns + 1 - q->from_ns : q->to_ns - ns;
     struct query window = *q;
     int e;
 
-    assert(q->from_ns <= ns && ns < q->to_ns);
-    amendments_fini(&s->changes);
+    assert(q->from_ns <= ns && ns < q->to_ns && s->width_ns > 0);
     s->from_ns = s->to_ns = 0;
-    do {
-        const uint64_t width_ns =
-            MIN(MAX(s->width_ns, WIDTH_NS_MIN), newest_first ? ns + 1 - q->from_ns : q->to_ns - ns);
-
-        window.from_ns = newest_first ? ns + 1 - width_ns : ns;
-        window.to_ns = window.from_ns + width_ns;
-        e = amendments_of(p, &window, result, &s->changes);
-        if (e == -EMLINK)
-            s->width_ns = width_ns / WIDTH_GROWTH;
-        else if (s->changes.voids_n < AMENDMENTS_MAX / 4 / WIDTH_GROWTH) /* not the week after */
-            s->width_ns = MIN(width_ns, UINT64_MAX / WIDTH_GROWTH) * WIDTH_GROWTH;
-    } while (e == -EMLINK && s->width_ns > AMENDMENTS_WINDOW_NS / WIDTH_GROWTH / WIDTH_GROWTH);
+    for (;; s->width_ns /= WIDTH_GROWTH) {
+        s->width_ns = MIN(s->width_ns, rest_ns);
+        window.from_ns = newest_first ? ns + 1 - s->width_ns : ns;
+        window.to_ns = window.from_ns + s->width_ns;
+        e = find_changes(s, p, &window, result);
+        if (e != -EMLINK || s->width_ns <= WIDTH_NS_MIN)
+            break;
+    }
     if (e == 0) {
         s->from_ns = window.from_ns;
         s->to_ns = window.to_ns;
+        s->width_ns = next_width(&s->changes, s->width_ns);
     }
     return e;
 }
 
-static int matches(const struct query *q, const struct event_out *event)
+static bool is_in_window(const struct standing *s, uint64_t ns)
 {
-    return q->match != NULL ? q->match(q->match_arg, event) : 1;
-}
-
-static bool wants_trades(const struct query *q)
-{
-    return q->types == 0 || memchr(q->type, sluice_v1_EventType_TRADE, q->types) != NULL;
+    return ns >= s->from_ns && ns < s->to_ns;
 }
 
 /* --- events ----------------------------------------------------------------------------------- */
@@ -67,79 +101,61 @@ struct giving {
     int error; /* of a window; query_read() would take it for its own, and might go on */
 };
 
-static int give(struct giving *g, const struct event_out *event)
+/* Could any rule change this row? */
+static bool needs_window(const struct scan_row *row)
 {
-    const int e = matches(g->query, event);
-
-    return e <= 0 ? e : query_give(g->to, event);
-}
-
-static bool is_in_window(const struct standing *s, uint64_t ns)
-{
-    return ns >= s->from_ns && ns < s->to_ns;
-}
-
-/* For a trade with an id. */
-static int give_trade(struct giving *g, const struct event_out *event)
-{
-    struct standing *s = g->standing;
-    const struct change *change;
-    struct event_out corrected;
-
-    if (!is_in_window(s, event->time_ns))
-        g->error =
-            move_window(s, g->parts, g->query, event->time_ns, g->to->newest_first, g->result);
-    if (g->error != 0)
-        return 1;
-    change = amendments_change(&s->changes, event);
-    if (change == NULL)
-        return give(g, event);
-    if (change->is_cancelled)
-        return 0;
-    return amendments_correct(&s->changes, change, event, &corrected) ?: give(g, &corrected);
-}
-
-/* In a window without any amendment, no event has to be decoded. */
-static int on_event(void *arg, const struct event_out *event)
-{
-    struct giving *g = arg;
-    struct index_fields f;
-
-    if (is_in_window(g->standing, event->time_ns) && g->standing->changes.amendments == 0)
-        return give(g, event);
-    index_fields_of(&f, event);
-    if (f.amends)
-        return 0;
-    if (!f.has_trade || (f.texts & 1u << sluice_v1_Trade_trade_id_tag) == 0)
-        return give(g, event);
-    return give_trade(g, event);
+    return (row->flags & (ROW_IS_PLAIN | ROW_HAS_TRADE_ID)) != ROW_IS_PLAIN;
 }
 
 static bool is_unchanged(const struct standing *s, const struct scan *scan,
                          const struct scan_row *row)
 {
-    if ((row->flags & ROW_IS_PLAIN) == 0 || (row->flags & ROW_HAS_TRADE_ID) == 0)
-        return (row->flags & ROW_IS_PLAIN) != 0;
-    return is_in_window(s, row->time_ns) && !amendments_change_row(&s->changes, scan, row);
+    if (!is_in_window(s, row->time_ns))
+        return !needs_window(row);
+    return !changes_may_have(&s->changes, row->time_ns) ||
+           changes_of_row(&s->changes, scan, row) == NULL;
+}
+
+static int give_changed(struct giving *g, struct scan *scan, const struct scan_row *row)
+{
+    const struct query *q = g->query;
+    struct changes *c = &g->standing->changes;
+    const struct change *change = changes_of_row(c, scan, row);
+    struct event_out sent, corrected;
+
+    scan->given = row;
+    if (change->is_cancelled)
+        return 0;
+    const int e = scan_event(scan, row, &sent) ?: amendments_correct(c, change, &sent, &corrected)
+        ?: q->match != NULL ? q->match(q->match_arg, &corrected) : 1;
+
+    return e == 1 ? query_give(g->to, &corrected) : e;
 }
 
 static int on_rows(void *arg, struct scan *scan, const struct scan_row *row, uint32_t n)
 {
     struct giving *g = arg;
+    struct standing *s = g->standing;
+    const struct scan_row *const end = row + n;
     int e = 0;
 
-    for (uint32_t first = 0, i = 0; e == 0 && first < n; first = ++i) {
-        struct event_out event;
+    if (s->changes.times == NULL && is_in_window(s, row->time_ns) &&
+        is_in_window(s, end[-1].time_ns))
+        return scan_give(scan, row, n, g->to);
+    while (e == 0 && row < end) {
+        const struct scan_row *first = row;
 
-        while (i < n && is_unchanged(g->standing, scan, &row[i]))
-            i++;
-        e = scan_give(scan, row + first, i - first, g->to);
-        if (e != 0 || i == n)
-            break;
-        scan->given = &row[i];
-        e = scan_event(scan, &row[i], &event)
-                ?: ((row[i].flags & ROW_IS_PLAIN) != 0 ? give_trade(g, &event)
-                                                       : on_event(g, &event));
+        while (row < end && is_unchanged(s, scan, row))
+            row++;
+        if (row > first) {
+            e = scan_give(scan, first, (uint32_t)(row - first), g->to);
+        } else if (is_in_window(s, row->time_ns)) {
+            e = give_changed(g, scan, row++);
+        } else {
+            g->error =
+                move_window(s, g->parts, g->query, row->time_ns, g->to->newest_first, g->result);
+            e = g->error != 0;
+        }
     }
     return e;
 }
@@ -150,10 +166,15 @@ int standing_read(struct standing *s, struct parts *p, const struct query *q,
     struct giving g = { s, p, q, to, ret, 0 };
     struct query_reader stage = *to;
 
-    if (!wants_trades(q))
+    if (!may_change(q))
         return query_read(p, q, to, ret);
-    stage.each = on_event;
+    if (s->width_ns == 0) {
+        s->width_ns = to->limit > 0 ? WIDTH_NS_OF_PAGE : AMENDMENTS_WINDOW_NS;
+        s->needs_unmatched = q->match != NULL && wants(q, sluice_v1_EventType_TRADE) &&
+                             amendments_may_correct(p, q, to->limit == 0);
+    }
     stage.rows = on_rows;
+    stage.needs_unmatched = s->needs_unmatched;
     stage.arg = &g;
     const int e = query_read(p, q, &stage, ret);
 
@@ -167,90 +188,108 @@ struct recounting {
     struct standing standing;
     const struct query *query;
     enum query_group group;
-    struct query_count *difference; /* of the window */
+    struct query_count **groups; /* these three are the caller's */
+    size_t *groups_n;
+    struct query_result *result;
+    struct query_count *difference; /* not yet in the groups */
     size_t n, room;
 };
 
-static int add_difference(struct recounting *r, uint64_t time_ns, const void *name, size_t bytes,
-                          int events)
+static int add_differences(struct recounting *r)
 {
-    struct query_count *d;
+    const size_t n = r->n;
 
-    if (events == 0)
-        return 0;
+    r->n = 0;
+    return n > 0 ? query_counts_add(r->group, r->difference, n, r->groups, r->groups_n, r->result)
+                 : 0;
+}
+
+static int add_difference(struct recounting *r, struct query_count count, const void *name,
+                          size_t bytes)
+{
     if (!ALLOC_GROW(r->difference, r->room, r->n + 1))
         return -ENOMEM;
-    d = &r->difference[r->n++];
-    *d = (struct query_count){ .minute = time_ns / INDEX_MINUTE_NS,
-                               .type = sluice_v1_EventType_TRADE,
-                               .events = (uint64_t)(int64_t)events };
-    memcpy(d->name.text, name, bytes);
-    return 0;
+    memcpy(count.name.text, name, bytes);
+    r->difference[r->n++] = count;
+    return r->n >= MAX(DIFFERENCES_ADDED, *r->groups_n) ? add_differences(r) : 0;
 }
 
-static int compare_matches(void *arg, const struct event_out *event)
+static int compare_matches(struct recounting *r, struct scan *scan, const struct scan_row *row,
+                           const struct change *change)
 {
-    struct recounting *r = arg;
-    const struct change *change = amendments_change(&r->standing.changes, event);
+    const struct query *q = r->query;
     const bool by_source = r->group == GROUP_SOURCE;
     struct index_fields f;
-    int before, now = 0;
+    struct event_out event;
+    const int before = scan_event(scan, row, &event) ?: q->match(q->match_arg, &event);
+    const int now = before < 0 ? before : amendments_match(&r->standing.changes, change, &event, q);
 
-    index_fields_of(&f, event);
-    if (change == NULL && !f.amends)
-        return 0;
-    before = matches(r->query, event);
-    if (change != NULL)
-        now = amendments_match(&r->standing.changes, change, event, r->query);
-    if (before < 0 || now < 0)
-        return MIN(before, now);
-    return add_difference(r, event->time_ns, by_source ? f.source : f.symbol,
-                          by_source ? f.source_bytes : f.symbol_bytes, now - before);
+    if (now < 0 || now == before)
+        return MIN(now, 0);
+    index_fields_read(&f, event.event, event.event_bytes);
+    return add_difference(r,
+                          (struct query_count){ .minute = event.time_ns / INDEX_MINUTE_NS,
+                                                .type = scan->wish.query->type[0],
+                                                .events = (uint64_t)(int64_t)(now - before) },
+                          by_source ? f.source : f.symbol,
+                          by_source ? f.source_bytes : f.symbol_bytes);
 }
 
-/* A pattern has to see each amendment, and each changed trade before and after its change. */
-static int recount_matches(struct recounting *r, struct parts *p, struct query_result *result)
+static int compare_rows(void *arg, struct scan *scan, const struct scan_row *row, uint32_t n)
+{
+    struct recounting *r = arg;
+    int e = 0;
+
+    for (const struct scan_row *end = row + n; e == 0 && row < end; row++) {
+        const struct change *change = changes_of_row(&r->standing.changes, scan, row);
+
+        e = change != NULL ? compare_matches(r, scan, row, change) : 0;
+    }
+    return e;
+}
+
+/* A pattern has to see each void row of the type, and each corrected trade before and after. */
+static int recount_matches(struct recounting *r, struct parts *p, uint8_t type)
 {
     const struct changes *c = &r->standing.changes;
     struct query q = *r->query;
-    struct query_result part;
+    struct query_reader reader = { .arg = r,
+                                   .fields = EVENT_TOP_BIT(sluice_v1_Event_source_tag),
+                                   .rows = compare_rows,
+                                   .needs_unmatched = c->n > 0 };
 
-    q.match = NULL;
-    q.type[0] = sluice_v1_EventType_TRADE;
+    q.type[0] = type;
     q.types = 1;
     q.from_ns = UINT64_MAX;
     q.to_ns = 0;
-    for (const struct change *change = c->at; change < c->at + c->n; change++) {
-        q.from_ns = MIN(q.from_ns, change->time_ns);
-        q.to_ns = MAX(q.to_ns, change->time_ns + 1);
+    for (uint32_t i = 0; type == sluice_v1_EventType_TRADE && i < c->n; i++) {
+        q.from_ns = MIN(q.from_ns, c->at[i].time_ns);
+        q.to_ns = MAX(q.to_ns, c->at[i].time_ns + 1);
     }
     for (const struct void_row *row = c->voids; row < c->voids + c->voids_n; row++) {
-        q.from_ns = MIN(q.from_ns, row->time_ns);
-        q.to_ns = MAX(q.to_ns, row->time_ns + 1);
+        q.from_ns = row->type == type ? MIN(q.from_ns, row->time_ns) : q.from_ns;
+        q.to_ns = row->type == type ? MAX(q.to_ns, row->time_ns + 1) : q.to_ns;
     }
-    const int e =
-        query_events(p, &q, false, 0, (struct query_place){ 0 }, compare_matches, r, &part);
-
-    result->events_read += part.events_read;
-    result->late |= part.late;
-    result->full |= part.full;
-    return e ?: part.late || part.full;
+    return search_read(NULL, p, &q, &reader, r->result);
 }
 
-static int recount_window(struct recounting *r, struct parts *p, struct query_result *result)
+static int recount_window(struct recounting *r, struct parts *p)
 {
     const struct changes *c = &r->standing.changes;
     int e = 0;
 
-    r->n = 0;
-    if (c->n + c->voids_n > 0 && r->query->match != NULL)
-        return recount_matches(r, p, result);
+    if (r->query->match != NULL)
+        return recount_matches(r, p, sluice_v1_EventType_TRADE)
+                   ?: recount_matches(r, p, sluice_v1_EventType_BAR);
     for (uint32_t i = 0; e == 0 && i < c->voids_n; i++) {
         const struct void_row *row = &c->voids[i];
         const struct name *name =
             r->group == GROUP_SOURCE ? &c->sources.at[row->source] : &c->symbols.at[row->symbol];
 
-        e = add_difference(r, row->time_ns, name->text, name->bytes, -1);
+        e = add_difference(
+            r,
+            (struct query_count){ row->time_ns / INDEX_MINUTE_NS, row->type, .events = UINT64_MAX },
+            name->text, name->bytes);
     }
     return e;
 }
@@ -277,18 +316,18 @@ static int fit_range(struct parts *p, struct query *q)
 int standing_counts(struct parts *p, const struct query *q, enum query_group group,
                     struct query_count **groups, size_t *n, struct query_result *result)
 {
-    struct recounting r = { .standing.width_ns = UINT64_MAX, .query = q, .group = group };
+    struct recounting r = {
+        { .width_ns = AMENDMENTS_WINDOW_NS }, q, group, groups, n, .result = result
+    };
     struct query range = *q;
     int e;
 
-    if (!wants_trades(q) || result->late || result->full)
+    if (!may_change(q) || result->late || result->full)
         return 0;
     e = fit_range(p, &range);
-    for (uint64_t ns = range.from_ns; e == 0 && ns < range.to_ns; ns = r.standing.to_ns) {
-        e = move_window(&r.standing, p, &range, ns, false, result) ?: recount_window(&r, p, result);
-        if (e == 0 && r.n > 0)
-            e = query_counts_add(group, r.difference, r.n, groups, n, result);
-    }
+    for (uint64_t ns = range.from_ns; e == 0 && ns < range.to_ns; ns = r.standing.to_ns)
+        e = move_window(&r.standing, p, &range, ns, false, result) ?: recount_window(&r, p);
+    e = e ?: add_differences(&r);
     *n = e == 0 ? *n : 0;
     standing_fini(&r.standing);
     free(r.difference);

@@ -1,9 +1,10 @@
 /*
- * standing.h - events and counts with only the trades that stand. Cancels, corrections and
- * cancelled trades are left out, and a corrected trade has its new values (amendments.h).
+ * standing.h - the layer that says what stands. It leaves out cancels, corrections and cancelled
+ * trades, and gives a corrected trade its new values (amendments.h). It also leaves out the earlier
+ * revisions of stored bars (superseded.h).
  *
- * The changes are found for a window of time, when the first trade with an id needs them. The
- * windows grow, so that a page costs little and a long export needs few of them.
+ * The changes are found for a window of time, when the first event that may have changed needs
+ * them. The windows grow, so that a page costs little and a long export needs few of them.
  *
  * Thread:  any; a struct standing has one owner.
  * Memory:  the changes of one window.
@@ -18,7 +19,8 @@
 struct standing {
     struct changes changes;
     uint64_t from_ns, to_ns; /* the window */
-    uint64_t width_ns;       /* of the next window */
+    uint64_t width_ns;       /* of the next window; 0: the query has not begun */
+    bool needs_unmatched;    /* a correction may make a trade match the pattern */
 };
 
 void standing_fini(struct standing *s);

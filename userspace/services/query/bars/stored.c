@@ -1,9 +1,9 @@
 /*
  * stored.c - joins events of the type BAR to longer bars.
  *
- * They are read in the order of their times. A feed may send a bar again while its period lasts, so
- * the last one of each series waits until one with another time follows. Meanwhile, the bars
- * of other sources for its period have come, and it is compared with those.
+ * Those that stand (standing.h) are read in the order of their times. The last one of each series
+ * waits until the next one follows. Meanwhile, the bars of other sources for its period have come,
+ * and it is compared with those.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -16,6 +16,8 @@
 #include "base/text_fault.h"
 #include "proto/event.pb.h"
 #include "query/bars/making.h"
+#include "query/bars/search.h"
+#include "query/bars/standing.h"
 
 #define DAY_NS        (PERIODS_DAY_S * NS_PER_S)
 #define MONTH_NS      (30 * DAY_NS)
@@ -395,7 +397,6 @@ static int keep(struct joining *j, const struct stored *s)
     const uint32_t key[] = { s->symbol, s->source, s->venue }, known = j->keys.n;
     const int64_t number = names_get(&j->keys, 0, key, sizeof key);
     struct series *series;
-    int e = 0;
 
     if (number < 0 || !ALLOC_GROW(j->series, j->series_room, j->keys.n))
         return -ENOMEM;
@@ -408,8 +409,8 @@ static int keep(struct joining *j, const struct stored *s)
             "has the date of the bar before it, as after two loads with different time zones");
     if (is_same_day(&series->last, s))
         making_warn(m, BARS_DAY_TWICE);
-    if (series->last.ns != s->ns)
-        e = join(j, series);
+    const int e = join(j, series);
+
     series->last = *s;
     series->waits = true;
     return e;
@@ -553,6 +554,8 @@ static int narrow(struct making *m, void *arg)
 static int read_bars(struct joining *j)
 {
     struct making *m = j->making;
+    struct query_reader reader = { .each = on_bar, .arg = j, .fields = UINT32_MAX };
+    struct standing layer = { 0 };
     int e;
 
     j->query.type[0] = sluice_v1_EventType_BAR;
@@ -568,7 +571,8 @@ static int read_bars(struct joining *j)
     m->query.from_ns = j->query.from_ns;
     if (periods_are_days(&m->periods)) /* for bars without a date */
         m->query.to_ns = MAX(m->query.to_ns, m->asked.to_ns);
-    e = e ?: making_run(m, &m->query, narrow, &j->query) ?: making_events(m, &j->query, on_bar, j);
+    e = e ?: making_run(m, &m->query, narrow, &j->query) ?: search_read(&layer, m->parts, &j->query, &reader, m->result);
+    standing_fini(&layer);
     m->result->has_unread_dates |= j->dates.has_unread;
     return e;
 }

@@ -170,7 +170,7 @@ static struct scan_wish wish_of(const struct merge *m)
                                m->to->fields,
                                m->newest_first ? SCAN_NEWEST_FIRST : SCAN_OLDEST_FIRST,
                                looked_max > 0 && looked_max <= SCAN_MAX_EXACT ? ROW_IS_PLAIN
-                               : m->to->rows != NULL                          ? ROW_HAS_TRADE_ID
+                               : m->to->needs_unmatched                       ? ROW_HAS_TRADE_ID
                                                                               : 0,
                                .needs_places = true,
                                .vector_fields =

@@ -156,10 +156,10 @@ struct query_reader {
     uint32_t fields; /* its events may lack the others (event_vectors.h) */
     /* May get events of a query for one type in place of each(), and returns the same. Or NULL. */
     int (*vectors)(void *arg, const struct event_vectors *events, struct query_place last);
-    /* Makes the reader a stage in front of another one. It gets the rows of stripes (scan.h), and
-     * each() gets the other events. It also gets what does not match, unless that can be no
-     * corrected trade, and it keeps to the limit by itself. */
+    /* Makes the reader a stage in front of another one. It gets the rows of scans (scan.h) in
+     * place of each(), also some that do not match, and it keeps to the limit by itself. */
     int (*rows)(void *arg, struct scan *s, const struct scan_row *row, uint32_t n);
+    bool needs_unmatched; /* rows() gets every trade with an id, since a correction may match */
     /* Lets one slice of an answer continue the work of the one before. It may be NULL. *scans
      * begins as NULL, and needs a scans_close(). */
     struct scans **scans;

@@ -1,0 +1,303 @@
+/*
+ * superseded.c - see superseded.h. Two revisions are in the same minute. So the indexes' counts by
+ * minute first show which symbols and times are suspect, and only those bars are read. A history of
+ * minute bars or longer ones that was loaded once has none.
+ */
+#include "query/bars/superseded.h"
+
+#include <errno.h>
+#include <sys/param.h>
+#include <xxhash.h>
+
+#include "base/alloc.h"
+#include "net/trades/trade_exchanges.h"
+#include "proto/event.pb.h"
+#include "query/bars/search.h"
+#include "query/index/format/fields.h"
+
+/* Zeros are empty. */
+struct minutes {
+    uint32_t first, end;
+};
+
+static bool is_empty(struct minutes m) { return m.first >= m.end; }
+
+static struct minutes hull(struct minutes a, struct minutes b)
+{
+    if (is_empty(a) || is_empty(b))
+        return is_empty(a) ? b : a;
+    return (struct minutes){ MIN(a.first, b.first), MAX(a.end, b.end) };
+}
+
+static struct minutes overlap(struct minutes a, struct minutes b)
+{
+    return (struct minutes){ MAX(a.first, b.first), MIN(a.end, b.end) };
+}
+
+static struct minutes minutes_of(uint64_t first_ns, uint64_t last_ns)
+{
+    return (struct minutes){ (uint32_t)(first_ns / INDEX_MINUTE_NS),
+                             (uint32_t)(last_ns / INDEX_MINUTE_NS + 1) };
+}
+
+/* --- the notes of segments -------------------------------------------------------------------- */
+
+/* The bars of one source and symbol in a segment. In a note (search.h), it ends with its symbol. */
+struct span {
+    struct minutes all, shared; /* the latter have several bars */
+    uint8_t symbol_bytes;
+    struct {
+        uint8_t source_hash[sizeof(uint64_t)];
+        char symbol[INDEX_SYMBOL_BYTES];
+    } key;
+};
+
+struct noting {
+    struct opened segment;
+    struct index_cache cache;
+    struct span *span; /* of the current row, for each kind */
+    struct buffer *note;
+};
+
+static int note_row(void *noting, uint32_t row)
+{
+    struct noting *n = noting;
+    const struct index *x = n->segment.index;
+    struct index_symbol symbol;
+    struct index_count count;
+    struct index_kind kind;
+    struct index_list l;
+    int e = index_counts_open(&l, x, row);
+
+    while (e == 0 && (e = index_counts_next(&l, &count)) == 1) {
+        const struct minutes minute = { (uint32_t)count.minute, (uint32_t)count.minute + 1 };
+        struct span *s = &n->span[count.kind];
+
+        e = 0;
+        if (!opened_wants(&n->segment, count.kind))
+            continue;
+        if (count.events > 1 || minute.first < s->all.end)
+            s->shared = hull(s->shared, minute);
+        s->all = hull(s->all, minute);
+    }
+    for (uint32_t i = 0; e == 0 && i < x->header.kinds; i++) {
+        struct span *s = &n->span[i];
+
+        if (is_empty(s->all))
+            continue;
+        e = index_get_symbol_next(x, &n->cache, row, &symbol) ?: index_get_kind(x, i, &kind);
+        if (e < 0)
+            break;
+        const uint64_t source_hash = XXH3_64bits(kind.source, kind.source_bytes);
+
+        memcpy(s->key.source_hash, &source_hash, sizeof source_hash);
+        memcpy(s->key.symbol, symbol.name, symbol.name_bytes);
+        s->symbol_bytes = symbol.name_bytes;
+        buffer_put(n->note, s, offsetof(struct span, key.symbol) + s->symbol_bytes);
+        *s = (struct span){ 0 };
+    }
+    return e;
+}
+
+static int make_note(struct run *r, struct part *segment, struct buffer *ret)
+{
+    struct noting n = { .note = ret };
+    int e = opened_init(&n.segment, r, segment);
+    const struct index *x = n.segment.index;
+
+    if (e == 0 && opened_wants_any(&n.segment)) {
+        n.span = calloc(x->header.kinds + 1, sizeof *n.span);
+        e = n.span == NULL          ? -ENOMEM
+            : r->query->symbols > 0 ? query_rows(r->query, x, note_row, &n)
+                                    : 0;
+        for (uint32_t row = 1; e == 0 && r->query->symbols == 0 && row <= x->header.symbols; row++)
+            e = note_row(&n, row);
+        e = opened_error(&n.segment, r, e);
+    }
+    free(n.span);
+    opened_fini(&n.segment);
+    return e;
+}
+
+/* --- the suspect bars ------------------------------------------------------------------------- */
+
+struct suspects {
+    struct minutes range, minutes;
+    struct search_symbols symbols;
+    struct names keys;    /* of spans; `uses` is 1 once their symbol is listed */
+    struct minutes *seen; /* for each key, in the segments so far */
+    uint32_t room;
+};
+
+static int add_span(struct suspects *s, const struct span *span)
+{
+    const struct minutes all = overlap(span->all, s->range);
+    const uint32_t known = s->keys.n;
+
+    if (is_empty(all))
+        return 0;
+    const int64_t number =
+        names_get(&s->keys, 0, &span->key, sizeof span->key.source_hash + span->symbol_bytes);
+
+    if (number < 0 || !ALLOC_GROW(s->seen, s->room, s->keys.n))
+        return -ENOMEM;
+    const struct minutes before = number < known ? s->seen[number] : (struct minutes){ 0 };
+    const struct minutes suspect = hull(overlap(all, before), overlap(span->shared, s->range));
+
+    s->seen[number] = hull(before, all);
+    s->minutes = hull(s->minutes, suspect);
+    if (!is_empty(suspect) && s->keys.at[number].uses == 0) {
+        s->keys.at[number].uses = 1;
+        search_symbols_add(&s->symbols, span->key.symbol, span->symbol_bytes);
+    }
+    return 0;
+}
+
+static int add_segment(struct suspects *s, struct run *r, struct part *segment)
+{
+    struct unpacked *cached = NULL;
+    int e = search_note(r, segment, UNPACKED_BAR_SPANS, 0, make_note, &cached);
+    const struct buffer *note = e == 0 ? cached->data : NULL;
+    const size_t head_bytes = offsetof(struct span, key.symbol);
+    struct span span;
+
+    if (e == -ENODATA) { /* it has no summary */
+        s->minutes = hull(s->minutes, minutes_of(segment->time_min, segment->time_max));
+        s->symbols.are_too_many = true;
+        return 0;
+    }
+    for (size_t at = 0; e == 0 && at < note->bytes; at += head_bytes + span.symbol_bytes) {
+        memcpy(&span, note->data + at, head_bytes);
+        memcpy(span.key.symbol, note->data + at + head_bytes, span.symbol_bytes);
+        e = add_span(s, &span);
+    }
+    unpacked_put(cached);
+    return e;
+}
+
+static int find_suspects(void *suspects, struct run *r)
+{
+    struct suspects *s = suspects;
+    struct part_list segments;
+    int e = search_segments(r, PART_HAS_BARS, &segments);
+
+    names_fini(&s->keys);
+    for (size_t i = 0; e == 0 && i < segments.n; i++)
+        e = run_look_at_clock(r) ?: add_segment(s, r, segments.at[i]);
+    parts_put(&segments);
+    return e;
+}
+
+/* --- reading them ----------------------------------------------------------------------------- */
+
+struct reading {
+    struct changes *changes;
+    struct names venues;
+    struct names series;   /* of struct series */
+    struct void_row *last; /* for each series, its last bar so far */
+    uint32_t room;
+    uint32_t source_hint, venue_hint;
+};
+
+struct series {
+    int64_t source, symbol, venue;
+    uint64_t length_ns;
+};
+
+static uint64_t length_of(struct wire bar)
+{
+    uint64_t number;
+    uint32_t field;
+
+    while (wire_next_varint(&bar, &field, &number))
+        if (field == sluice_v1_Bar_length_ns_tag)
+            return number;
+    return 0;
+}
+
+static int64_t venue_of(struct reading *r, int64_t source, struct wire bar)
+{
+    struct wire venue = wire_find(bar, sluice_v1_Bar_venue_tag);
+
+    if (wire_left(&venue) == 0) {
+        const char *of_source = trade_source_venue(r->changes->sources.at[source].text);
+
+        venue = wire_init(of_source, strlen(of_source));
+    }
+    return names_get_hinted(&r->venues, &r->venue_hint, 0, venue.at,
+                            MIN(wire_left(&venue), NAMES_BYTES_MAX));
+}
+
+/* Bars come by time, and those of one time in the order of the log. */
+static int on_bar(void *reading, const struct event_out *event)
+{
+    struct reading *r = reading;
+    struct changes *c = r->changes;
+    const uint32_t known = r->series.n;
+    const struct wire bar =
+        wire_find(wire_init(event->event, event->event_bytes), sluice_v1_Event_bar_tag);
+    struct index_fields f;
+
+    if (wire_left(&bar) == 0)
+        return 0;
+    index_fields_read(&f, event->event, event->event_bytes);
+    struct series key = { .source = names_get_hinted(&c->sources, &r->source_hint, 0, f.source,
+                                                     f.source_bytes),
+                          .symbol = names_get(&c->symbols, 0, f.symbol, f.symbol_bytes),
+                          .length_ns = length_of(bar) };
+
+    if (key.source < 0 || key.symbol < 0 || (key.venue = venue_of(r, key.source, bar)) < 0)
+        return -ENOMEM;
+    const int64_t number = names_get(&r->series, 0, &key, sizeof key);
+
+    if (number < 0 || !ALLOC_GROW(r->last, r->room, r->series.n))
+        return -ENOMEM;
+    const bool revises = number < known && r->last[number].time_ns == event->time_ns;
+    const int e = revises ? changes_drop(c, &r->last[number]) : 0;
+
+    r->last[number] =
+        (struct void_row){ event->index,         (uint16_t)event->slot, sluice_v1_EventType_BAR,
+                           (uint32_t)key.source, (uint32_t)key.symbol,  event->time_ns };
+    return e ?: number < 2 * QUERY_GROUPS_MAX ? 0 : -E2BIG;
+}
+
+static int read_suspects(struct parts *p, struct query *q, struct query_result *result,
+                         struct changes *c)
+{
+    struct reading r = { .changes = c };
+    struct query_reader reader = { .each = on_bar, .arg = &r, .fields = EVENT_ALL_FIELDS };
+    const int e = search_read(NULL, p, q, &reader, result);
+
+    names_fini(&r.venues);
+    names_fini(&r.series);
+    free(r.last);
+    return e;
+}
+
+int superseded_drop(struct parts *p, const struct query *asked, struct query_result *result,
+                    struct changes *c)
+{
+    struct suspects s = { .range = minutes_of(asked->from_ns, asked->to_ns - 1) };
+    struct query q = *asked;
+    int e;
+
+    q.type[0] = sluice_v1_EventType_BAR;
+    q.types = 1;
+    q.amendments = AMENDMENTS_TOO;
+    q.match = NULL;
+    q.frames = NULL;
+    q.expiry = NULL; /* the notes hold for all times */
+    e = search_run(p, &q, result, find_suspects, &s);
+    names_fini(&s.keys);
+    free(s.seen);
+    s.minutes = overlap(s.minutes, s.range);
+    if (e == 0 && !is_empty(s.minutes)) {
+        q.expiry = asked->expiry;
+        q.from_ns = MAX(q.from_ns, s.minutes.first * INDEX_MINUTE_NS);
+        q.to_ns = s.minutes.end < s.range.end ? s.minutes.end * INDEX_MINUTE_NS : q.to_ns;
+        search_symbols_apply(&s.symbols, &q);
+        e = read_suspects(p, &q, result, c);
+    }
+    watch_list_fini(&s.symbols.list);
+    return e;
+}
