@@ -401,6 +401,17 @@ def round_trip():
     assert [(e.price, e.sequence) for e in stored("repaired")] == [(Decimal("12.5"), 2 ** 64 - 1)]
 
 
+def long_frames():
+    """A long answer reaches Polars in chunks, and without the conversion of its columns that have only nulls."""
+    client.send(trades(70_000).assign(currency=[None] * 69_999 + ["USD"]), source="chunks")
+    for columns in None, ["conditions", "attributes"]:
+        answer = client.query(source="chunks", columns=columns)
+        frame, expected = answer.to_polars(), pl.from_arrow(answer.to_arrow())
+        assert frame.schema == expected.schema and frame.equals(expected) and len(frame) == 70_000
+        assert pl.concat(answer.iter_polars()).equals(expected)
+    assert client.query(source="chunks").to_polars().filter(pl.col("currency") == "USD")["conditions"].to_list() == [None]
+
+
 def numbers():
     """Floats are the nearest ones, and decimals are exact."""
     prices = [Decimal(random.randrange(-10 ** n, 10 ** n)).scaleb(-random.randint(0, 18))
@@ -419,9 +430,11 @@ def numbers():
     # With 18 decimals, the last one is 25 * 2^64, whose low word is that of 0.
     for n, (price, scale) in enumerate([("18014398.509481984", 9), ("-18014398.509481985", 9), ("9000000000", 9),
                                         ("0.000000000000000512", 18), ("461.1686018427387904", 18)]):
-        client.send(trades(2).assign(price=[Decimal(1), Decimal(price)]), source=f"edge{n}")
-        edge = client.query(source=f"edge{n}").to_arrow()["price"]
-        assert edge.type.scale == scale and edge.to_pylist() == [1, Decimal(price)]
+        edges = [Decimal(1), Decimal(price)] * 500
+        client.send(trades(1000).assign(price=edges), source=f"edge{n}")
+        for rows in 2, 1000:  # few rows are narrowed by Arrow
+            edge = client.query(source=f"edge{n}", limit=rows).to_arrow()["price"]
+            assert edge.type.scale == scale and edge.to_pylist() == edges[:rows]
     client.send(trades(3000), source="cents")
     cents = client.query(source="cents", type="trade").to_pandas()
     assert cents.price.equals(trades(3000).price) and client.send(cents).duplicates == 3000

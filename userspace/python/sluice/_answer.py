@@ -40,6 +40,7 @@ BAR_WARNINGS = {
 MISFITS = ("some stored events do not fit the schema of their type, so some of their fields have no "
            "values; the column schema_error says why")
 LAG_TOLD_MS = 1000
+LONG_ROWS = 10_000
 TARGET_BYTES_MAX = 15_000  # a node takes 16 KiB with all headers
 URL_SYMBOLS_MAX = 32  # so many fit into the 8 KiB that a proxy may take
 NEEDS_ESCAPE, FITS_NO_LINE = re.compile(r"[^A-Za-z0-9_.~-]"), re.compile(r'["\r\n]')
@@ -144,12 +145,13 @@ class Answer:
         import pyarrow
 
         from . import _tables
-        batches = map(_tables.for_stream, self._batches(True)) if self._chooses_decimals else self._batches(True)
+        batches = self._batches(True, begins_empty=True)
+        batches = map(_tables.for_stream, batches) if self._chooses_decimals else batches
         self._stream_schema = next(batches).schema
         return pyarrow.RecordBatchReader.from_batches(self._stream_schema, StaysFailed(batches))
 
-    def _batches(self, exact: bool) -> Iterator[Any]:
-        """The first batch is empty, so that an answer without rows has its columns, too."""
+    def _batches(self, exact: bool, begins_empty: bool = False) -> Iterator[Any]:
+        """An answer without rows has one empty batch, for its columns."""
         import pyarrow
 
         from . import _tables
@@ -180,8 +182,10 @@ class Answer:
                 warnings.warn(f"the node {behind}, so the answer may lack events", StaleWarning, 4)
             try:
                 reader = pyarrow.ipc.open_stream(Body(response))
-                first = pyarrow.RecordBatch.from_pylist([], reader.schema), None
-                for batch, notes in itertools.chain([first], reader.iter_batches_with_custom_metadata()):
+                batches = reader.iter_batches_with_custom_metadata()
+                if begins_empty or not (first := next(batches, None)):
+                    first = pyarrow.RecordBatch.from_pylist([], reader.schema), None
+                for batch, notes in itertools.chain([first], batches):
                     if notes and b"sluice.misfits" in notes:  # only the last batch has notes
                         warnings.warn(MISFITS, MisfitWarning, 4)
                     rows += len(batch)
@@ -314,5 +318,16 @@ def as_pandas(table: Any) -> Any:
 
 
 def as_polars(table: Any) -> Any:
+    """Polars takes the batches as its chunks, and copies only texts: 16 bytes for each row, also for a null.
+
+    Most of the default columns have only nulls, so a long table gets those from Polars itself.
+    """
     import polars
-    return polars.from_arrow(flat(table))
+    table = flat(table)
+    if len(table) < LONG_ROWS:
+        return polars.from_arrow(table, rechunk=False)
+    filled = [name for name, column in zip(table.schema.names, table.columns) if column.null_count < len(table)]
+    empty: Any = polars.from_arrow(table.slice(0, 0))
+    values: Any = polars.from_arrow(table.select(filled), rechunk=False) if filled else None
+    return polars.DataFrame([values[column.name] if column.name in filled else column.clear(len(table))
+                             for column in empty.get_columns()])

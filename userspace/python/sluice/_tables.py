@@ -10,6 +10,7 @@ import pyarrow.compute as pc
 from ._errors import GapWarning, PrecisionWarning, RequestError
 
 FLOAT_DIGITS = 15
+FEW_ROWS = 200  # one call of Arrow is quicker for them than several of numpy
 FIFTH_TO_THE_NINTH = np.array(pow(5, -9, 2 ** 64), np.uint64).view(np.int64)  # modulo 2^64
 
 
@@ -70,10 +71,10 @@ def floats(column: Any, name: str) -> Any:
 
 
 def nine_decimals(column: Any, name: str) -> Any:
-    """As Arrow's cast, which is much slower. Raises ArrowInvalid if a number has more decimals."""
+    """As Arrow's cast, which is much slower for many rows. Raises ArrowInvalid if a number has more decimals."""
     if column.null_count == len(column):
         return pa.nulls(len(column), pa.decimal128(38, 9))
-    if (digits := billionths(column)) is None:
+    if len(column) < FEW_ROWS or (digits := billionths(column)) is None:
         return column.cast(pa.decimal128(38, 9))
     buffer = pa.allocate_buffer(16 * len(digits))
     words = np.frombuffer(buffer, np.int64)
