@@ -409,7 +409,8 @@ def long_frames():
         frame, expected = answer.to_polars(), pl.from_arrow(answer.to_arrow())
         assert frame.schema == expected.schema and frame.equals(expected) and len(frame) == 70_000
         assert pl.concat(answer.iter_polars()).equals(expected)
-    assert client.query(source="chunks").to_polars().filter(pl.col("currency") == "USD")["conditions"].to_list() == [None]
+    last = client.query(source="chunks").to_polars().filter(pl.col("currency") == "USD")
+    assert last["conditions"].to_list() == [None]
 
 
 def numbers():
