@@ -1,5 +1,5 @@
 /*
- * market_rig.h - the part of test_market.c that writes a log of known events, and asks about it.
+ * market_rig.h - the part of the market's tests that writes a log of known events, and asks about it.
  */
 #ifndef SLUICE_TESTS_UNIT_STORE_MARKET_RIG_H
 #define SLUICE_TESTS_UNIT_STORE_MARKET_RIG_H
@@ -69,6 +69,7 @@ static struct {
     struct given given[EVENTS_MAX];
     size_t given_n;
     uint64_t scanned, cold, sequence;
+    struct query_progress progress;
     uint32_t crc; /* of all bytes of the answer */
     bool is_cut_short;
     struct latest_saver saver;
@@ -266,14 +267,16 @@ static void ask(const sluice_v1_QueryRequest *request)
 {
     static sluice_v1_QueryRequest r;
     struct market *market = NULL;
-    struct answer_from from = { .parts = m.parts, .expiry = &m.expiry, .market = &market };
+    struct answer_from from = {
+        .parts = m.parts, .expiry = &m.expiry, .market = &market, .progress = &m.progress
+    };
     const struct answer_sink sink = { .event = on_event, .on_cold = on_cold };
     char error[ANSWER_ERROR_BYTES];
     struct query_result result;
 
     event_log_flush(&m.log);
     from.last = event_log_index(&m.log) - 1;
-    m.given_n = m.scanned = m.cold = m.crc = 0;
+    m.progress.indexes = m.given_n = m.scanned = m.cold = m.crc = 0;
     r = *request;
     do {
         if (query_answer(&from, &r, &sink, &result, error) != 0)
@@ -287,7 +290,7 @@ static void ask(const sluice_v1_QueryRequest *request)
 
 static uint64_t some_time(void) { return m.at[below(m.n)].time_ns + below(3) - 1; }
 
-static void choose(sluice_v1_QueryRequest *r, sluice_v1_QueryRequest_Market market)
+[[maybe_unused]] static void choose(sluice_v1_QueryRequest *r, sluice_v1_QueryRequest_Market market)
 {
     *r = (sluice_v1_QueryRequest){ .market = market };
     for (unsigned i = below(2) ? 0 : 1 + below(6); i > 0; i--)
@@ -334,7 +337,7 @@ static int save(bool is_new)
 
 /* Parts that are not the owner's do not read the file, and new ones remember nothing. Returns how
  * many events those have looked at. */
-static uint64_t expect_as_without(const sluice_v1_QueryRequest *r)
+[[maybe_unused]] static uint64_t expect_as_without(const sluice_v1_QueryRequest *r)
 {
     struct parts *own = m.parts;
     uint64_t scanned;
@@ -374,7 +377,7 @@ static bool is_withdrawn(const struct known *k)
            k->index <= list->at[0].last;
 }
 
-static bool is_later(const struct known *a, const struct known *b)
+[[maybe_unused]] static bool is_later(const struct known *a, const struct known *b)
 {
     return b == NULL                    ? true
            : a->time_ns != b->time_ns   ? a->time_ns > b->time_ns
@@ -390,7 +393,7 @@ static void keep_since(unsigned type, uint64_t record_ns)
 
 static const sluice_v1_QueryRequest all_latest = { .market = sluice_v1_QueryRequest_Market_LATEST };
 
-static void change_something(unsigned round, uint64_t *packed)
+[[maybe_unused]] static void change_something(unsigned round, uint64_t *packed)
 {
     static sluice_v1_QueryRequest r;
 
@@ -446,7 +449,7 @@ static bool is_chosen(const struct known *k, const sluice_v1_QueryRequest *r, ui
 }
 
 /* In add_ticks(), an amendment follows its trade in the log. It counts beyond the range, too. */
-static bool stands(const struct known *k, const sluice_v1_QueryRequest *r)
+[[maybe_unused]] static bool stands(const struct known *k, const sluice_v1_QueryRequest *r)
 {
     static sluice_v1_QueryRequest any_time;
 

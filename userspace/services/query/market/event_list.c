@@ -88,8 +88,6 @@ struct wire event_currency(const struct index_fields *f)
                                        : wire_init(NULL, 0);
 }
 
-static uint64_t place_of(const struct event_out *event) { return event->index << 16 | event->slot; }
-
 static void drop_rivals(struct newest *l)
 {
     if (l->rival == NULL)
@@ -128,7 +126,7 @@ static int offer_to_source(struct newest *l, const struct event_out *event, stru
             memcmp(f.source, kept.source, f.source_bytes) == 0) {
             const uint64_t a = sequence_of(&f), b = sequence_of(&kept);
 
-            return (a != b ? a > b : place_of(event) > place_of(&l->copy.out))
+            return (a != b ? a > b : event_place(event) > event_place(&l->copy.out))
                        ? event_copy_set(&l->copy, event)
                        : 0;
         }
@@ -154,14 +152,14 @@ int newest_offer(struct newest *l, const struct event_out *event)
         if (event_copy_set(&l->copy, event) < 0)
             return -ENOMEM;
         drop_rivals(l);
-        l->place = place_of(event);
+        l->place = event_place(event);
         return 0;
     }
     if (event->time_ns < l->copy.out.time_ns)
         return 0;
     if (offer_to_source(l, event, &own) < 0)
         return -ENOMEM;
-    own->place = MAX(own->place, place_of(event));
+    own->place = MAX(own->place, event_place(event));
     if (own->place > l->place) {
         const struct newest loser = { l->copy, l->place, own->rival };
 

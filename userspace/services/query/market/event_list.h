@@ -38,6 +38,12 @@ const struct event_out *event_list_get(struct event_list *l, size_t i);
 void event_list_clear(struct event_list *l);
 void event_list_fini(struct event_list *l);
 
+/* A number that rises in the order of the log. */
+static inline uint64_t event_place(const struct event_out *event)
+{
+    return event->index << 16 | event->slot;
+}
+
 /* The feed's number of a trade, quote or order book; 0: it has none. */
 uint64_t event_sequence(const struct event_out *event);
 

@@ -1,6 +1,7 @@
 /*
- * last_events.c - finds the last trades and quotes by reading the indexes backwards. A goal is a
- * symbol and a kind for which a part may have a later event than the table.
+ * last_events.c - finds the last trades and quotes by scanning stripes, the newest first. A goal is
+ * a symbol and a kind for which a segment's index shows that it may have a later event than the
+ * table.
  */
 #include "query/market/last_events.h"
 
@@ -10,7 +11,7 @@
 #include "base/alloc.h"
 #include "cluster/disk/packed.h"
 #include "proto/event.pb.h"
-#include "query/engine/selection.h"
+#include "query/engine/scans.h"
 #include "query/index/format/fields.h"
 
 void settled_free(struct settled **s)
@@ -178,7 +179,8 @@ static int uncover(struct expiring *x, const struct part_list *list, uint64_t be
                        (part->time_min < x->to_ns[k] ||
                         MAX(before_ns, x->since_ns[k]) < x->table->since_ns[k]);
         if (matters && part->form == PART_SEGMENTS &&
-            frames_list(&x->frames, &part->segment, part->first, part->next, &segments) == 0)
+            frames_list_segments(&x->frames, &part->segment, part->first, part->next, &segments) ==
+                0)
             e = uncover(x, &segments, before_ns);
         else if (matters)
             e = cover(x->table, part->first, part->next, false);
@@ -294,8 +296,7 @@ int last_events_follow(struct last_events *t, const struct last_events *guide,
 struct goal {
     uint32_t row, number;
     enum last_kind kind;
-    uint64_t from_ns, to_ns; /* in a packed segment: where it has such events */
-    bool is_met;
+    uint64_t from_ns, to_ns; /* where the segment has such events */
 };
 
 struct goals {
@@ -309,7 +310,7 @@ struct search {
     struct run run;
     struct query query; /* the run's */
     struct last_events *table;
-    struct selection selection;
+    struct watch_list watch;
     struct index_cache symbols;
     struct index_list counts;
     uint32_t open;          /* the number of the last symbol that had an open goal */
@@ -340,7 +341,7 @@ static int add_goals(struct search *s, const struct opened *o, uint32_t row, uin
     if (s->table->remembers)
         symbol->first_ns = MIN(symbol->first_ns, o->part->time_min);
     for (unsigned k = 0; k < LAST_KINDS; k++) {
-        const struct goal g = { row, number, k, UINT64_MAX, 0, false };
+        const struct goal g = { row, number, k, UINT64_MAX, 0 };
 
         if (!goals->has[k] || time_of(s, &g) > o->part->time_max ||
             (only_open && !is_open_in(symbol, k, o->part)))
@@ -411,93 +412,6 @@ static int find_goals(struct search *s, const struct opened *o, struct goals *go
     return e;
 }
 
-/* --- a part with an index --------------------------------------------------------------------- */
-
-/* Returns 1 if the current event counts, 0 if not, or an error. */
-static int offer_current(struct search *s, const struct goal *g)
-{
-    struct index_fields fields;
-    struct event_out event;
-    int e = selection_read(&s->selection, &s->run, &event);
-
-    if (e <= 0)
-        return e;
-    index_fields_read(&fields, event.event, event.event_bytes);
-    if (fields.which == 0 && s->table->own_type == 0)
-        return 0;
-    if (fields.amends && event.time_ns > s->table->symbol[g->number].amended_ns)
-        s->table->symbol[g->number].amended_ns = event.time_ns;
-    return newest_offer(&s->table->symbol[g->number].last[g->kind], &event) ?: 1;
-}
-
-/* Reads a list backwards, until each of these goals has had its turn. goal_of: for each row and
- * kind, the goal's number + 1. */
-static int walk_list(struct search *s, struct opened *o, const struct goals *goals, size_t first,
-                     size_t n, const uint32_t *goal_of, uint32_t row)
-{
-    const struct query *q = s->run.query;
-    const struct index_event *at = &s->selection.at;
-    uint64_t floor_ns = UINT64_MAX;
-    size_t open = n;
-    int e;
-
-    for (size_t i = first; i < first + n; i++)
-        floor_ns = time_of(s, &goals->at[i]) < floor_ns ? time_of(s, &goals->at[i]) : floor_ns;
-    e = selection_open(&s->selection, &s->run, o->part, o, row, q->from_ns, q->to_ns, true);
-    while (e == 0 && (e = selection_next(&s->selection, &s->run)) == 1) {
-        const uint8_t kind = goals->kind_of[at->kind];
-        const uint32_t number = kind < LAST_KINDS ? goal_of[at->symbol * LAST_KINDS + kind] : 0;
-        struct goal *g = number > 0 ? &goals->at[number - 1] : NULL;
-
-        e = 0;
-        if (at->time_ns < floor_ns)
-            break;
-        if (g == NULL)
-            continue;
-        e = at->time_ns >= time_of(s, g) ? offer_current(s, g) : 1;
-        if (e == 1 && !g->is_met) {
-            g->is_met = true;
-            if (--open == 0) /* events of the same time may still replace it */
-                floor_ns = at->time_ns;
-        }
-        e = e < 0 ? e : 0;
-    }
-    selection_close(&s->selection);
-    return e;
-}
-
-static int walk_part(struct search *s, struct opened *o, const struct goals *goals)
-{
-    uint32_t *goal_of = calloc((o->index->header.symbols + 2ull) * LAST_KINDS, sizeof *goal_of);
-    const uint64_t first = s->query.first;
-    int e = 0;
-
-    if (goal_of == NULL)
-        return -ENOMEM;
-    for (size_t i = 0; i < goals->n; i++)
-        goal_of[goals->at[i].row * LAST_KINDS + goals->at[i].kind] = (uint32_t)i + 1;
-    if (!s->table->has_open)
-        s->query.first = MAX(first, first_uncovered(s->table, first_of(&s->query, o->part)));
-    if (!goes_by_symbol(s->table))
-        e = walk_list(s, o, goals, 0, goals->n, goal_of, INDEX_ALL);
-    for (size_t i = 0, n; goes_by_symbol(s->table) && e == 0 && i < goals->n; i += n) {
-        n = i + 1 < goals->n && goals->at[i + 1].row == goals->at[i].row ? 2 : 1;
-        e = walk_list(s, o, goals, i, n, goal_of, goals->at[i].row);
-    }
-    s->query.first = first;
-    free(goal_of);
-    return e;
-}
-
-/* --- a packed segment ------------------------------------------------------------------------- */
-
-static bool may_meet(const struct search *s, const struct goal *g, const struct part *part)
-{
-    const uint64_t from_ns = time_of(s, g) > g->from_ns ? time_of(s, g) : g->from_ns;
-
-    return part_overlaps(part, from_ns, g->to_ns);
-}
-
 /* Finds the minutes of each goal in the part's counts, and drops the goals that have none. */
 static int narrow_goals(struct search *s, const struct opened *o, struct goals *goals)
 {
@@ -521,46 +435,183 @@ static int narrow_goals(struct search *s, const struct opened *o, struct goals *
             g.from_ns = from_ns < g.from_ns ? from_ns : g.from_ns;
             g.to_ns = from_ns + INDEX_MINUTE_NS > from_ns ? from_ns + INDEX_MINUTE_NS : UINT64_MAX;
         }
-        if (may_meet(s, &g, o->part))
+        if (part_overlaps(o->part, MAX(time_of(s, &g), g.from_ns), g.to_ns))
             goals->at[kept++] = g;
     }
     goals->n = kept;
     return e;
 }
 
-/* --- all parts -------------------------------------------------------------------------------- */
+/* --- the stripes of a segment ----------------------------------------------------------------- */
 
-static int search_list(struct search *s, const struct part_list *list, const struct goals *within);
-
-static int search_frames(struct search *s, struct part *part, const struct goals *within)
+static int offer_row(struct search *s, struct scan *scan, const struct scan_row *row,
+                     struct last_symbol *symbol, enum last_kind kind)
 {
-    const struct query *q = s->run.query;
-    struct part_list list;
-    int e = frames_list(&s->run.frames, &part->segment,
-                        q->first > part->first ? q->first : part->first, q->last, &list);
+    const struct query *q = &s->query;
+    struct index_fields f;
+    struct event_out event;
+    int e = scan_event(scan, row, &event);
 
-    if (e == 0)
-        e = search_list(s, &list, within);
+    if (e < 0)
+        return e;
+    index_fields_read(&f, event.event, event.event_bytes);
+    if (f.which == 0 && s->table->own_type == 0)
+        return 0;
+    /* A cancel counts even if the pattern does not match it. */
+    if (f.amends && s->table->own_type == 0)
+        symbol->amended_ns = MAX(symbol->amended_ns, event.time_ns);
+    else if (q->match != NULL && (e = q->match(q->match_arg, &event)) <= 0)
+        return e;
+    return newest_offer(&symbol->last[kind], &event);
+}
+
+/* Goes backwards, because the last row of a symbol is usually its latest. */
+static int offer_rows(void *search, struct scan *scan)
+{
+    struct search *s = search;
+    struct last_events *t = s->table;
+    int64_t number = 0;
+    int e = 0;
+
+    for (uint32_t i = scan->rows; e == 0 && i-- > 0;) {
+        const struct scan_row *row = &scan->row[i];
+        const struct stripe_symbol *name = &scan->stripe->symbol[row->symbol];
+        const enum last_kind kind = scan->stripe->chunk[row->chunk].type == type_of(t, LAST_QUOTE)
+                                        ? LAST_QUOTE
+                                        : LAST_TRADE;
+
+        if (i + 1 == scan->rows || row[1].symbol != row->symbol)
+            number = last_events_number(t, name->text, MIN(name->bytes, INDEX_SYMBOL_BYTES));
+        if (number < 0)
+            return (int)number;
+        struct last_symbol *symbol = &t->symbol[number];
+
+        if (t->remembers)
+            symbol->first_ns = MIN(symbol->first_ns, scan->part->time_min);
+        if (row->time_ns >= symbol->last[kind].copy.out.time_ns &&
+            (t->wanted_n == 0 || symbol->is_wanted))
+            e = offer_row(s, scan, row, symbol, kind);
+    }
+    return e;
+}
+
+/* Narrows the query to the goals that these stripes may meet. False: there are none. */
+static bool narrow_query(struct search *s, const struct goals *goals, const struct part_list *list,
+                         struct query *q)
+{
+    uint64_t time_min = UINT64_MAX, floor_ns = UINT64_MAX;
+    const struct goal *last = NULL;
+
+    for (size_t i = 0; i < list->n; i++)
+        time_min = MIN(time_min, list->at[i]->time_min);
+    s->watch.n = 0;
+    for (const struct goal *g = goals->at; g < goals->at + goals->n; g++) {
+        const uint64_t from_ns = MAX(time_of(s, g), g->from_ns);
+
+        if (from_ns > list->at[0]->time_max || g->to_ns <= time_min)
+            continue;
+        if (last == NULL || last->number != g->number)
+            memcpy(s->watch.at[s->watch.n++].text, s->table->names.at[g->number].text,
+                   sizeof s->watch.at->text);
+        floor_ns = MIN(floor_ns, from_ns);
+        last = g;
+    }
+    if (last != NULL)
+        query_watch(q, &s->watch);
+    q->from_ns = MAX(q->from_ns, floor_ns);
+    return q->from_ns < q->to_ns;
+}
+
+static int note_covered(struct search *s, const struct part *part)
+{
+    const struct query *q = &s->query;
+
+    return s->table->remembers ? cover(s->table, first_of(q, part), next_of(q, part), true) : 0;
+}
+
+/* The first stripe of the list is its newest. goals: NULL if the segment has no summary. */
+static int scan_stripes(struct search *s, const struct part_list *list, const struct goals *goals,
+                        uint64_t first)
+{
+    struct query q = s->query;
+    int e = 0;
+
+    q.first = MAX(q.first, first);
+    q.types = 0;
+    for (enum last_kind kind = 0; kind < LAST_KINDS; kind++)
+        if (last_events_are_asked(s->table, &s->query, kind))
+            q.type[q.types++] = type_of(s->table, kind);
+    if (goals == NULL || narrow_query(s, goals, list, &q))
+        e = scans_visit(&s->run, list,
+                        &(struct scan_wish){ .query = &q,
+                                             .from_ns = q.from_ns,
+                                             .to_ns = q.to_ns,
+                                             .fields = UINT32_MAX,
+                                             .order = SCAN_BY_SYMBOL,
+                                             .needs_places = true },
+                        offer_rows, s);
+    for (size_t i = 0; e == 0 && i < list->n; i++)
+        e = note_covered(s, list->at[i]);
+    return e;
+}
+
+static int newest_first(const void *a, const void *b)
+{
+    const struct part *x = *(struct part *const *)a, *y = *(struct part *const *)b;
+
+    return (x->time_max < y->time_max) - (x->time_max > y->time_max);
+}
+
+/* The first stripe meets most goals. Later ones come in growing groups, which the pool shares. */
+static int search_stripes(struct search *s, struct part *part, const struct goals *goals)
+{
+    const uint64_t first =
+        s->table->has_open ? 0 : first_uncovered(s->table, first_of(&s->query, part));
+    struct part_list list = { 0 };
+    size_t n = 0;
+    int e = goals == NULL || ALLOC_GROW(s->watch.at, s->watch.room, goals->n)
+                ? stripes_list(&s->run, part, &list)
+                : -ENOMEM;
+
+    for (size_t i = 0; i < list.n; i++) {
+        if (run_wants(&s->run, list.at[i]) && list.at[i]->next > first)
+            list.at[n++] = list.at[i];
+        else
+            parts_put_one(list.at[i]);
+    }
+    if ((list.n = n) > 1)
+        qsort(list.at, n, sizeof(struct part *), newest_first);
+    for (size_t i = 0; e == 0 && i < n; i = 2 * i + 1)
+        e = scan_stripes(s, &(struct part_list){ .at = list.at + i, .n = MIN(i + 1, n - i) }, goals,
+                         first);
     parts_put(&list);
     return e;
 }
 
+/* --- all parts -------------------------------------------------------------------------------- */
+
+static int search_list(struct search *s, const struct part_list *list);
+
 static int search_part(struct search *s, struct part *part)
 {
+    struct part_list segments = { 0 };
     struct goals goals = { 0 };
     struct opened o;
-    int e = opened_init(&o, &s->run, part);
+    int e;
 
+    if (part->form == PART_SEGMENTS) {
+        e = frames_list_segments(&s->run.frames, &part->segment, part->first, s->query.last,
+                                 &segments)
+                ?: search_list(s, &segments);
+        parts_put(&segments);
+        return e;
+    }
+    e = opened_init(&o, &s->run, part);
     if (e == 0)
-        e = opened_error(&o, &s->run, find_goals(s, &o, &goals));
-    /* Many symbols may lack an own type, and a goal that cannot be met costs a whole list. */
-    if (e == 0 && (part_has_frames(part) || s->table->own_type != 0))
-        e = narrow_goals(s, &o, &goals);
-    if (e == 0 && goals.n > 0 && !part_has_frames(part))
-        e = walk_part(s, &o, &goals);
+        e = opened_error(&o, &s->run, find_goals(s, &o, &goals) ?: narrow_goals(s, &o, &goals));
     opened_fini(&o);
-    if (part_has_frames(part) && (e == -ENODATA || (e == 0 && goals.n > 0)))
-        e = search_frames(s, part, e == 0 ? &goals : NULL);
+    if (e == -ENODATA || (e == 0 && goals.n > 0))
+        e = search_stripes(s, part, e == 0 ? &goals : NULL);
     free(goals.at);
     free(goals.kind_of);
     return e;
@@ -581,17 +632,11 @@ static bool has_open_in(struct search *s, const struct part *part)
     return false;
 }
 
-/* within: the goals of the segment that the part is a frame of, or NULL. */
-static bool may_help(struct search *s, const struct part *part, const struct goals *within)
+static bool may_help(struct search *s, const struct part *part)
 {
     const struct last_events *t = s->table;
     const struct query *q = s->run.query;
 
-    for (size_t i = 0; within != NULL && i < within->n; i++)
-        if (may_meet(s, &within->at[i], part))
-            return true;
-    if (within != NULL)
-        return false;
     if (is_covered(s, part))
         return has_open_in(s, part);
     if (t->wanted_n == 0)
@@ -604,21 +649,7 @@ static bool may_help(struct search *s, const struct part *part, const struct goa
     return false;
 }
 
-static int note_covered(struct search *s, const struct part *part)
-{
-    const struct query *q = &s->query;
-
-    return s->table->remembers ? cover(s->table, first_of(q, part), next_of(q, part), true) : 0;
-}
-
-static int newest_first(const void *a, const void *b)
-{
-    const struct part *x = *(struct part *const *)a, *y = *(struct part *const *)b;
-
-    return (x->time_max < y->time_max) - (x->time_max > y->time_max);
-}
-
-static int search_list(struct search *s, const struct part_list *list, const struct goals *within)
+static int search_list(struct search *s, const struct part_list *list)
 {
     struct part **order = malloc((list->n + 1) * sizeof(struct part *));
     size_t n = 0;
@@ -634,7 +665,7 @@ static int search_list(struct search *s, const struct part_list *list, const str
     }
     qsort(order, n, sizeof(struct part *), newest_first);
     for (size_t i = 0; e == 0 && i < n; i++) {
-        e = may_help(s, order[i], within) ? search_part(s, order[i]) : 0;
+        e = may_help(s, order[i]) ? search_part(s, order[i]) : 0;
         e = e ?: note_covered(s, order[i]);
     }
     free(order);
@@ -656,10 +687,11 @@ int last_events_search(struct last_events *t, struct parts *p, const struct quer
     do {
         e = run_begin(&s->run, p, &s->query, ret);
         if (e == 0)
-            e = search_list(s, &s->run.list, NULL);
+            e = search_list(s, &s->run.list);
         run_end(&s->run);
     } while (run_again(&s->run, &e));
     e = run_result(&s->run, e);
+    watch_list_fini(&s->watch);
     free(s);
     for (; t->wanted_n > 0; t->wanted_n--)
         t->symbol[t->wanted[t->wanted_n - 1]].is_wanted = false;

@@ -16,11 +16,8 @@
 
 #include "base/clock.h"
 #include "base/job/budget.h"
-#include "proto/event.pb.h"
 #include "query/engine/symbols.h"
-#include "query/index/format/fields.h"
 #include "query/market/latest_file.h"
-#include "query/market/standing_trade.h"
 
 #define LOCK_WAIT_NS (10 * NS_PER_MS) /* between two looks at the query's deadline */
 #define GUIDE_WAITS  20u /* after so many, a narrower question does without the table */
@@ -34,11 +31,6 @@ struct latest_memo {
     struct latest_memo *next; /* that of another own type */
 };
 
-static uint8_t type_of(enum last_kind kind)
-{
-    return kind == LAST_TRADE ? sluice_v1_EventType_TRADE : sluice_v1_EventType_QUOTE;
-}
-
 static int by_name(const void *a, const void *b)
 {
     const struct name *x = *(const struct name *const *)a, *y = *(const struct name *const *)b;
@@ -47,76 +39,11 @@ static int by_name(const void *a, const void *b)
     return order != 0 ? order : x->bytes - y->bytes;
 }
 
-/* Is the last event not the answer by itself? */
-static bool needs_earlier(const struct last_symbol *s, enum last_kind kind)
+static int list_last(struct market *m, const struct last_symbol *symbol, enum last_kind kind)
 {
-    const struct event_out *last = &s->last[kind].copy.out;
-    struct index_fields f;
+    const struct settled *s = symbol->settled[kind];
+    const struct event_out *event = &symbol->last[kind].copy.out;
 
-    if (last->index == 0 || kind == LAST_TRADE)
-        return last->index != 0 && s->amended_ns >= last->time_ns;
-    index_fields_read(&f, last->event, last->event_bytes);
-    return quote_has_one_side(&f);
-}
-
-static int on_news(void *has_news, const struct event_out *event)
-{
-    *(bool *)has_news = true;
-    return 1;
-}
-
-int latest_settle(struct market *m, const struct query *all, struct last_events *t, uint32_t number,
-                  enum last_kind kind)
-{
-    struct last_symbol *s = &t->symbol[number];
-    const struct event_out *last = &s->last[kind].copy.out;
-    struct settled *old = s->settled[kind], *made;
-    bool has_news = old == NULL || last->index > old->mark.last;
-    int e = 0;
-
-    if (!needs_earlier(s, kind)) {
-        settled_free(&s->settled[kind]);
-        return 0;
-    }
-    struct query q = *all;
-
-    q.types = q.symbols = 1;
-    q.type[0] = type_of(kind);
-    *(char *)mempcpy(q.symbol[0].text, t->names.at[number].text, t->names.at[number].bytes) = '\0';
-    q.first = old != NULL ? old->mark.last + 1 : 0;
-    if (!has_news && q.first <= q.last)
-        e = market_read(m, &q, true, 1, (struct query_place){ 0 }, on_news, &has_news);
-    if (e != 0)
-        return e;
-    if (has_news) {
-        if ((made = calloc(1, sizeof *made)) == NULL)
-            return -ENOMEM;
-        q.first = 0;
-        made->mark.index = UINT64_MAX;
-        settled_depends(made, last);
-        e = kind == LAST_TRADE ? standing_trade_find(m, &q, made)
-                               : quote_sides_settle(m, q, last, old, made);
-        settled_free(e == 0 ? &s->settled[kind] : &made);
-        if (e != 0)
-            return e;
-        s->settled[kind] = made;
-        t->settlings++;
-    }
-    s->settled[kind]->mark.first = q.expiry != NULL ? q.expiry->first : 0;
-    s->settled[kind]->mark.last = q.last;
-    return 0;
-}
-
-static int list_last(struct market *m, const struct query *q, struct last_events *t,
-                     uint32_t number, enum last_kind kind)
-{
-    const bool is_asked = last_events_are_asked(t, q, kind);
-    const int e = is_asked && t->own_type == 0 ? latest_settle(m, q, t, number, kind) : 0;
-    const struct settled *s = t->symbol[number].settled[kind];
-    const struct event_out *event = &t->symbol[number].last[kind].copy.out;
-
-    if (e != 0 || !is_asked)
-        return e;
     if (s != NULL && kind == LAST_QUOTE)
         return quote_sides_join(&m->events, event, &s->event[1].out);
     event = s != NULL ? &s->event[0].out : event;
@@ -133,8 +60,11 @@ static int list_table(struct market *m, const struct query *q, struct last_event
     for (uint32_t i = 0; i < t->names.n; i++)
         order[i] = &t->names.at[i];
     qsort(order, t->names.n, sizeof(struct name *), by_name);
+    for (enum last_kind kind = 0; e == 0 && t->own_type == 0 && kind < LAST_KINDS; kind++)
+        e = last_events_are_asked(t, q, kind) ? latest_settle(m, q, t, kind) : 0;
     for (uint32_t i = 0; e == 0 && i < t->names.n * LAST_KINDS; i++)
-        e = list_last(m, q, t, (uint32_t)(order[i / LAST_KINDS] - t->names.at), i % LAST_KINDS);
+        if (last_events_are_asked(t, q, i % LAST_KINDS))
+            e = list_last(m, &t->symbol[order[i / LAST_KINDS] - t->names.at], i % LAST_KINDS);
     free(order);
     return e;
 }
@@ -220,32 +150,18 @@ static int update_memo(struct market *m, struct latest_memo *memo)
 
 /* --- the questions ---------------------------------------------------------------------------- */
 
-/* A cancel counts even if the pattern does not match it. */
-static int matches_or_amends(void *query, const struct event_out *event)
-{
-    const struct query *q = query;
-    struct index_fields f;
-
-    index_fields_read(&f, event->event, event->event_bytes);
-    return f.amends ? 1 : q->match(q->match_arg, event);
-}
-
 static int search_anew(struct market *m, struct last_events *table)
 {
-    struct query asked = *m->query, q = asked;
+    const struct query q = *m->query;
     int e = 0;
 
-    if (q.match != NULL) {
-        q.match = matches_or_amends;
-        q.match_arg = &asked;
-    }
     for (unsigned i = 0; e == 0 && i < q.symbols; i++) {
         const char *symbol = query_symbols(&q)[i].text;
         const int64_t n = last_events_number(table, symbol, strlen(symbol));
 
         e = n < 0 ? (int)n : last_events_want(table, (uint32_t)n);
     }
-    return e ?: market_search(m, table, &q) ?: list_table(m, &asked, table);
+    return e ?: market_search(m, table, &q) ?: list_table(m, &q, table);
 }
 
 static int answer_from_memo(struct market *m, struct latest_memo *memo)

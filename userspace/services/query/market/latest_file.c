@@ -9,10 +9,9 @@
 #include "base/job/budget.h"
 #include "query/market/market_private.h"
 
-#define SYMBOLS_MAX   200000u /* stops a search whose table cannot fit into MARKET_MEMO_BYTES */
-#define PARTS_BEHIND  32u     /* the file is written then, however few events they have */
-#define SYMBOL_FRAMES 4u      /* each symbol that is settled allows so many more downloads */
-#define IS_NO_GUESS   1u      /* in the PLACE of what is settled; up to release 0.8 that is 0 */
+#define SYMBOLS_MAX  200000u /* stops a search whose table cannot fit into MARKET_MEMO_BYTES */
+#define PARTS_BEHIND 32u     /* the file is written then, however few events they have */
+#define IS_NO_GUESS  1u      /* in the PLACE of what is settled; up to release 0.8 that is 0 */
 
 enum {
     KIND,
@@ -200,18 +199,9 @@ static bool is_due(const struct latest_saver *s, const struct part_list *list,
 static int settle(struct latest_saver *s, const struct query *q, struct last_events *t,
                   struct query_result *result)
 {
-    struct market m = { .parts = s->parts, .query = q, .result = result };
-    int e = 0;
+    struct market m = { .parts = s->parts, .query = q, .result = result, .downloads = s->frames };
+    const int e = latest_settle(&m, q, t, LAST_TRADE) ?: latest_settle(&m, q, t, LAST_QUOTE);
 
-    for (uint32_t i = 0; e == 0 && i < t->names.n; i++) {
-        const uint32_t number = s->next++ % t->names.n;
-        const uint64_t before = t->settlings;
-
-        e = latest_settle(&m, q, t, number, LAST_TRADE)
-                ?: latest_settle(&m, q, t, number, LAST_QUOTE);
-        if (s->frames != NULL)
-            *s->frames += (unsigned)(t->settlings - before) * SYMBOL_FRAMES;
-    }
     return MIN(e, 0);
 }
 

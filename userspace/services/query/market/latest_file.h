@@ -38,7 +38,6 @@ struct latest_saver {
     uint64_t last;      /* the file is complete up to here; 0: it is not, or that is not known */
     uint64_t bytes;     /* of its body */
     uint64_t index_min; /* of its events */
-    uint32_t next;      /* the symbol that is settled first, so that none holds up the others */
     unsigned *frames;   /* that the job may still download; may be NULL */
     bool has_given_up;  /* there are too many symbols */
 };

@@ -115,8 +115,6 @@ static int prepare(struct market *m)
     m->is_last = true;
     switch (m->request->market) {
     case sluice_v1_QueryRequest_Market_LATEST:
-        if (has_own_type(m->request) && m->query->match != NULL)
-            return latest_own_prepare(m);
         return latest_prepare(m, has_own_type(m->request) ? m->query->type[0] : 0);
     case sluice_v1_QueryRequest_Market_WITH_QUOTE:
         return with_quote_prepare(m);
@@ -166,7 +164,6 @@ int market_give(struct market **market, struct parts *p, const struct query *q,
         ret->events++;
         e = to->each(to->arg, &event);
     }
-    frame_reader_fini(&m->frames); /* the client may pause for long */
     return e < 0 ? e : 0;
 }
 

@@ -9,7 +9,6 @@
 #include "query/bars/standing.h"
 #include "query/market/last_events.h"
 #include "query/market/market.h"
-#include "query/engine/frames.h"
 #include "query/market/quote_sides.h"
 
 #define MARKET_TRADES_MAX 4096u /* that get their quotes together */
@@ -21,14 +20,14 @@ struct market {
     const struct query *query;
     const sluice_v1_QueryRequest *request;
     struct query_result *result;
+    unsigned *downloads; /* that the job `latest` may still begin, or NULL */
 
     struct event_list events; /* those from `next` on wait to be given */
     size_t next;
     bool is_last; /* no others follow them */
 
     /* Only for trades with quotes. */
-    struct frame_reader frames; /* these two: of the trades */
-    struct scans *scans;
+    struct scans *scans; /* of the trades */
     struct event_list quotes;
     uint32_t quote_of[MARKET_TRADES_MAX]; /* its number in `quotes`, for each event */
     struct query_place after;             /* the last trade that was prepared */
@@ -40,12 +39,11 @@ struct market {
 
 /* Each of these fills m->events. */
 int latest_prepare(struct market *m, uint8_t own_type); /* 0: trades and quotes */
-int latest_own_prepare(struct market *m);
 int with_quote_prepare(struct market *m);
 int book_prepare(struct market *m);
 
-/* Brings what is settled for a symbol up to date. The table has to be complete for the query. */
-int latest_settle(struct market *m, const struct query *q, struct last_events *t, uint32_t number,
+/* Brings what is settled for all symbols up to date. The table has to be complete for the query. */
+int latest_settle(struct market *m, const struct query *q, struct last_events *t,
                   enum last_kind kind);
 
 /* Gives trades with their quotes, until the reader or the query ends, or m->needs_lanes is set. */

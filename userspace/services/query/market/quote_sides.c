@@ -14,8 +14,7 @@
 #include "proto/event.pb.h"
 #include "query/market/market_private.h"
 
-#define APART_NS_MAX (7 * 86400 * NS_PER_S) /* ends the search in a feed that has only one side */
-#define GROWTH_BYTES 128u                   /* six numbers, a venue, and a longer length */
+#define GROWTH_BYTES 128u /* six numbers, a venue, and a longer length */
 
 #define TAG(field) sluice_v1_Quote_##field##_tag
 
@@ -32,14 +31,9 @@ struct quote_sides {
     struct newest last[WHOLE + 1];
 };
 
-static bool has_side(const struct index_fields *f, enum side side)
-{
-    return f->number[field_of[side].price] != 0 || f->number[field_of[side].size] != 0;
-}
-
 static enum side side_of(const struct index_fields *f)
 {
-    return has_side(f, BID) == has_side(f, ASK) ? WHOLE : has_side(f, BID) ? BID : ASK;
+    return (enum side)quote_sides_of(f->number);
 }
 
 bool quote_has_one_side(const struct index_fields *quote)
@@ -109,7 +103,7 @@ static int add_source(struct market *m, struct query q, struct quote_sides **lis
     q.source[0] = g.sides->source;
     *(char *)mempcpy(q.symbol[0].text, f->symbol, f->symbol_bytes) = '\0';
     q.types = q.sources = q.symbols = 1;
-    q.from_ns = MAX(q.from_ns, quote->time_ns - MIN(quote->time_ns, APART_NS_MAX));
+    q.from_ns = MAX(q.from_ns, quote->time_ns - MIN(quote->time_ns, QUOTE_SIDES_APART_NS_MAX));
     q.to_ns = quote->time_ns + 1;
     return newest_offer(&g.sides->last[g.side], quote)
                ?: market_read(m, &q, true, 0, (struct query_place){ 0 }, on_earlier, &g);
@@ -131,30 +125,6 @@ static const struct event_out *other_of(const struct quote_sides *s, enum side s
     const struct event_out *other = &s->last[!side].copy.out, *whole = &s->last[WHOLE].copy.out;
 
     return other->index != 0 && is_later(other, whole) ? other : whole;
-}
-
-int quote_sides_settle(struct market *m, struct query q, const struct event_out *quote,
-                       const struct settled *old, struct settled *ret)
-{
-    struct quote_sides *s = NULL;
-    struct index_fields f, known[2];
-    unsigned n = 0;
-    int e;
-
-    index_fields_read(&f, quote->event, quote->event_bytes);
-    for (; old != NULL && n < 2 && old->event[n].out.index != 0; n++)
-        index_fields_read(&known[n], old->event[n].out.event, old->event[n].out.event_bytes);
-    if (n > 0 && known[0].source_bytes == f.source_bytes &&
-        memcmp(known[0].source, f.source, f.source_bytes) == 0)
-        q.first = old->mark.last + 1;
-    e = add_source(m, q, &s, quote, &f) ?: event_copy_set(&ret->event[0], quote);
-    for (unsigned i = 0; e == 0 && i < n; i++)
-        e = quote_sides_offer(s, &old->event[i].out, &known[i]);
-    if (e == 0 && other_of(s, side_of(&f))->index != 0)
-        e = event_copy_set(&ret->event[1], other_of(s, side_of(&f)));
-    settled_depends(ret, &ret->event[1].out);
-    quote_sides_free(s);
-    return e;
 }
 
 /* --- one event of two ------------------------------------------------------------------------- */
@@ -228,7 +198,7 @@ int quote_sides_join(struct event_list *to, const struct event_out *quote,
 {
     struct index_fields f, own;
 
-    if (other->index == 0 || quote->time_ns - other->time_ns > APART_NS_MAX)
+    if (other->index == 0 || quote->time_ns - other->time_ns > QUOTE_SIDES_APART_NS_MAX)
         return event_list_add(to, quote);
     index_fields_read(&f, other->event, other->event_bytes);
     index_fields_read(&own, quote->event, quote->event_bytes);

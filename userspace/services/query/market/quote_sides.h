@@ -12,13 +12,27 @@
 #ifndef SLUICE_STORE_MARKET_QUOTE_SIDES_H
 #define SLUICE_STORE_MARKET_QUOTE_SIDES_H
 
+#include "base/clock.h"
+#include "proto/event.pb.h"
 #include "query/engine/query.h"
 #include "query/index/format/fields.h"
 #include "query/market/event_list.h"
 
 struct market;
-struct settled;
 struct quote_sides; /* what is known of one symbol, as a list by source; it begins as NULL */
+
+#define QUOTE_SIDES_APART_NS_MAX (7 * 86400 * NS_PER_S) /* ends the search for the other side */
+
+enum quote_side : uint8_t { QUOTE_BID, QUOTE_ASK, QUOTE_WHOLE }; /* whole: both sides, or none */
+
+/* Takes the numbers of a Quote, by field. */
+static inline enum quote_side quote_sides_of(const uint64_t *n)
+{
+    const bool has_bid = (n[sluice_v1_Quote_bid_price_tag] | n[sluice_v1_Quote_bid_size_tag]) != 0;
+    const bool has_ask = (n[sluice_v1_Quote_ask_price_tag] | n[sluice_v1_Quote_ask_size_tag]) != 0;
+
+    return has_bid == has_ask ? QUOTE_WHOLE : has_bid ? QUOTE_BID : QUOTE_ASK;
+}
 
 bool quote_has_one_side(const struct index_fields *quote);
 
@@ -32,10 +46,7 @@ int quote_sides_offer(struct quote_sides *list, const struct event_out *quote,
 int quote_sides_complete(struct market *m, const struct query *q, struct quote_sides **list,
                          const struct event_out *quote, uint64_t oldest_ns, struct event_list *to);
 
-/* The same in two steps. The first fills ret, and reads only the records that `old` lacks if that
- * is of the same source. It may be NULL. */
-int quote_sides_settle(struct market *m, struct query q, const struct event_out *quote,
-                       const struct settled *old, struct settled *ret);
+/* Adds the quote, with the side of `other` if the two fit together. `other` may be none. */
 int quote_sides_join(struct event_list *to, const struct event_out *quote,
                      const struct event_out *other);
 

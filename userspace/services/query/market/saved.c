@@ -23,7 +23,8 @@ int saved_anchor(int dir, const char *name, const struct part_list *list, uint64
     int e = -EILSEQ;
 
     if (part != NULL && part->form == PART_SEGMENTS &&
-        frames_list(&reader, &part->segment, last, last, &segments) == 0 && segments.n == 1)
+        frames_list_segments(&reader, &part->segment, last, last, &segments) == 0 &&
+        segments.n == 1)
         part = segments.at[0];
     if (part != NULL && part->next - 1 == last && !part->is_cut && part->form != PART_UNKNOWN) {
         facts[1] = part->record_time_ns;

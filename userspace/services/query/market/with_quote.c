@@ -177,15 +177,6 @@ static int on_quote(void *arg, const struct event_out *event)
                ?: newest_offer(&t->symbol[j->last_symbol].last[LAST_QUOTE], event);
 }
 
-static uint64_t next_trade_ns(void *arg, uint64_t time_ns)
-{
-    struct joining *j = arg;
-
-    while (j->next + 1 < j->n && time_of(j, j->next) < time_ns)
-        j->next++;
-    return time_of(j, j->next);
-}
-
 /* Looks for earlier quotes of the symbols that trade, and have had none since the first trade. */
 static int find_earlier_quotes(struct joining *j)
 {
@@ -241,8 +232,6 @@ static int join(struct joining *j)
     q.from_ns = l->seen_to_ns;
     l->seen_to_ns = time_of(j, j->n - 1) + 1;
     q.to_ns = l->keeps_scans ? q.to_ns : l->seen_to_ns;
-    q.needed_at = l->reads_all_quotes ? NULL : next_trade_ns;
-    q.needed_arg = j;
     e = number_symbols(j) ?: find_earlier_quotes(j) ?: read_quotes(j, &q);
     if (e != 0 || !j->is_spoilt)
         return e ?: join_before(j, UINT64_MAX);
@@ -394,7 +383,6 @@ int with_quote_prepare(struct market *m)
     struct query_result part;
     int e;
 
-    trades.frames = &m->frames;
     event_list_clear(&m->quotes);
     for (struct quote_lane *l = m->lanes; r->newest_first && l != NULL; l = l->next)
         lane_forget(l);
