@@ -6,11 +6,10 @@
 #include <assert.h>
 #include <sys/param.h>
 
-#include "cluster/columns/numbers_wide.h"
-
 #define WIDTH_LOADED_MAX 56u /* one load of 8 bytes has such a code at any bit, or one of 64 bits */
 #define SAMPLE_STRIDE    7u  /* few patterns repeat with that period */
 #define SAMPLE_MIN       64u
+#define SPARSE_ONE_IN    16u /* fewer selected rows are quicker one by one */
 
 static unsigned bits_of(uint64_t x) { return x != 0 ? 64 - (unsigned)__builtin_clzll(x) : 0; }
 
@@ -199,6 +198,13 @@ uint8_t *numbers_pack(uint8_t to[NUMBERS_BYTES_MAX], const uint64_t *value, uint
 
 /* --- unpacking -------------------------------------------------------------------------------- */
 
+const struct numbers_loops *const numbers_all_loops[] = {
+#if defined(__x86_64__)
+    &numbers_avx512, &numbers_avx2,
+#endif
+    &numbers_baseline
+};
+
 struct numbers numbers_begin(struct stripe_cursor *c)
 {
     struct numbers head = { .lowest = stripe_take(c, UINT64_MAX) };
@@ -207,95 +213,73 @@ struct numbers numbers_begin(struct stripe_cursor *c)
     if (head.unit != 0)
         head.range = stripe_take(c, (UINT64_MAX - head.lowest) / head.unit);
     head.highest = head.lowest + head.unit * head.range;
-    head.is_wide = head.unit != 0 && numbers_wide_works();
+    for (unsigned i = 0; head.unit != 0 && head.loops == NULL; i++)
+        head.loops = numbers_all_loops[i]->works() ? numbers_all_loops[i] : NULL;
     return head;
 }
 
-/* Eight codes fill whole bytes, so a constant width makes all offsets and shifts constant. */
-__attribute__((always_inline)) static inline void get_codes_of(unsigned width, const uint8_t *from,
-                                                               uint32_t n, uint64_t *ret)
+/* Reads all exceptions of the n rows, and completes the codes of those before `end`. */
+static void add_exceptions(struct stripe_cursor *cursor, uint64_t exceptions, unsigned width,
+                           uint32_t n, uint32_t end, uint64_t *code)
 {
-    for (const uint64_t *const end = ret + n; ret < end; ret += 8, from += width) {
+    struct stripe_cursor c = *cursor; /* a copy stays in registers */
+
+    for (uint64_t row = 0; exceptions > 0; exceptions--) {
+        row += stripe_take(&c, n - 1 - row);
+        const uint64_t higher_bits = stripe_take(&c, UINT64_MAX) << width;
+
+        if (row < end)
+            code[row] |= higher_bits;
+    }
+    *cursor = c;
+}
+
+/* The codes are plain, or sums as of get_sums() with a group of zeros in front. The sums of a row
+ * and of the seven before it then cover each step up to that row once. */
+static void get_selected(enum numbers_form form, struct numbers head, const uint64_t *code,
+                         struct stripe_selection selected, uint64_t *ret)
+{
+    for (const uint16_t *row = selected.row; row < selected.row + selected.n; row++) {
+        const uint64_t *at = code + *row;
+        uint64_t x = *at;
+
+        if (form != NUMBERS_PLAIN) {
 #pragma GCC unroll 8
-        for (unsigned i = 0; i < 8; i++) {
-            uint64_t word;
-
-            memcpy(&word, from + i * width / 8, sizeof word);
-            ret[i] = word >> i * width % 8 & numbers_mask(width);
+            for (int i = 1; i < (int)NUMBERS_GROUP; i++)
+                x += at[-i];
         }
+        if (form == NUMBERS_RISING_STEPS)
+            x %= head.range + 1;
+        ret[*row] = head.lowest + head.unit * MIN(x, head.range);
     }
 }
 
-#define WIDTH(w)                                                                                   \
-    case w:                                                                                        \
-        get_codes_of(w, from, n & ~7u, ret);                                                       \
-        first = n & ~7u;                                                                           \
-        break;
-#define WIDTHS(w) WIDTH(w) WIDTH(w + 1) WIDTH(w + 2) WIDTH(w + 3) WIDTH(w + 4) WIDTH(w + 5)
-
-static void get_codes(const uint8_t *from, uint32_t n, unsigned width, uint64_t *ret)
+void numbers_unpack(struct stripe_cursor *c, const struct numbers *head, uint32_t n,
+                    struct stripe_selection selected, uint64_t *ret)
 {
-    size_t first = 0;
-
-    switch (width) {
-        /* clang-format off */
-        WIDTHS(0) WIDTHS(6) WIDTHS(12) WIDTHS(18) WIDTHS(24) WIDTHS(30) WIDTHS(36)
-        /* clang-format on */
-    }
-    for (size_t i = first, bit = i * width; i < n; i++, bit += width) {
-        uint64_t word;
-
-        memcpy(&word, from + bit / 8, sizeof word);
-        ret[i] = word >> bit % 8 & numbers_mask(width);
-    }
-}
-
-/* Turns the codes into numbers. One that is out of range becomes the highest, which costs less than
- * a check, and only a forged stripe has one. */
-__attribute__((always_inline)) static inline void
-get_numbers(enum numbers_form form, struct numbers head, uint32_t n, uint64_t *code)
-{
-    uint64_t x = 0;
-
-#pragma GCC unroll 8
-    for (uint32_t i = 0; i < n; i++) {
-        if (form == NUMBERS_PLAIN) {
-            x = code[i];
-        } else if (form == NUMBERS_SIGNED_STEPS) {
-            x += (uint64_t)wire_unzigzag(code[i]);
-        } else {
-            x += code[i];
-            x = MIN(x, x - head.range - 1); /* the second one wraps if x is in range */
-        }
-        code[i] = head.lowest + head.unit * MIN(x, head.range);
-    }
-}
-
-static void get_values(enum numbers_form form, const struct numbers *head, uint32_t n,
-                       uint64_t *code)
-{
-    if (form == NUMBERS_PLAIN)
-        get_numbers(NUMBERS_PLAIN, *head, n, code);
-    else if (form == NUMBERS_SIGNED_STEPS)
-        get_numbers(NUMBERS_SIGNED_STEPS, *head, n, code);
-    else
-        get_numbers(NUMBERS_RISING_STEPS, *head, n, code);
-}
-
-void numbers_unpack(struct stripe_cursor *c, const struct numbers *head, uint32_t n, uint64_t *ret)
-{
+    assert(head->unit != 0 && n <= STRIPE_CHUNK_ROWS);
+    assert(selected.n > 0 && selected.row[selected.n - 1] < n);
     const enum numbers_form form = (enum numbers_form)stripe_take(c, NUMBERS_FORMS - 1);
     const unsigned width = (unsigned)stripe_take(c, 64);
     const uint64_t exceptions = stripe_take(c, width < 64 ? n : 0);
-    const uint8_t *codes = stripe_take_bytes(c, (n * width + 7) / 8);
+    const uint8_t *packed = stripe_take_bytes(c, (n * width + 7) / 8);
+    const uint32_t end = roundup(selected.row[selected.n - 1] + 1u, NUMBERS_GROUP);
+    const bool sums_fit =
+        form != NUMBERS_RISING_STEPS || head->range < UINT64_MAX / STRIPE_CHUNK_ROWS;
+    const bool is_sparse = selected.n * SPARSE_ONE_IN <= end && sums_fit;
+    alignas(64) uint64_t sums[NUMBERS_GROUP + STRIPE_CHUNK_ROWS];
+    uint64_t *code = is_sparse ? sums + NUMBERS_GROUP : ret;
 
-    assert(head->unit != 0 && n > 0 && n <= STRIPE_CHUNK_ROWS);
-    if (codes == NULL)
+    if (packed == NULL)
         return;
-    (head->is_wide ? numbers_wide_codes : get_codes)(codes, n, width, ret);
-    for (uint64_t i = 0, row = 0; i < exceptions; i++) {
-        row += stripe_take(c, n - 1 - row);
-        ret[row] |= stripe_take(c, UINT64_MAX) << width;
+    head->loops->get_codes(packed, end, width, code);
+    add_exceptions(c, exceptions, width, n, end, code);
+    if (!is_sparse) {
+        head->loops->get_values(form, head, end, code);
+        return;
     }
-    (head->is_wide ? numbers_wide_values : get_values)(form, head, n, ret);
+    memset(sums, 0, NUMBERS_GROUP * sizeof *sums);
+    if (form != NUMBERS_PLAIN)
+        head->loops->get_sums(form, end, code);
+    get_selected(form, *head, code, selected, ret);
 }

@@ -164,6 +164,14 @@ static inline struct wire stripe_text(const struct stripe_vector *v, uint32_t ro
     return (struct wire){ at, at + (uint32_t)value };
 }
 
+/* A selection vector: some rows of a chunk, in rising order. */
+struct stripe_selection {
+    const uint16_t *row;
+    uint32_t n;
+};
+
+struct stripe_selection stripe_all_rows(uint32_t rows);
+
 struct stripe_reader;
 
 int stripe_reader_open(struct stripe_reader **ret);
@@ -174,12 +182,18 @@ size_t stripe_reader_bytes(const struct stripe_reader *r);
 
 /* Beside a set of fields. EVENT_ENRICHMENT includes it. */
 #define STRIPE_WITH_PLACES (1ull << 32)
+#define STRIPE_WITH_TIMES  EVENT_TOP_BIT(4) /* Event.timestamp_ns */
 
 /* Decodes the chunk's times, layouts and flags, and the columns of these fields, unless they are
  * loaded already. STRIPE_WHOLE comes only with EVENT_ALL_FIELDS, and the times of arrival with
  * EVENT_ENRICHMENT. The places, layouts and times of a loaded chunk are within their limits. */
 int stripe_load(struct stripe_reader *r, const struct byte_source *from, uint32_t chunk,
                 uint64_t fields);
+/* The same for at least one selected row, and with times only if `fields` names them. The values of
+ * other rows are undefined, unless their column is in parts. So each later selection of this chunk
+ * has to lie within this one. */
+int stripe_load_rows(struct stripe_reader *r, const struct byte_source *from, uint32_t chunk,
+                     uint64_t fields, struct stripe_selection selected);
 /* The vectors of a loaded chunk, by the number of their column. */
 const struct stripe_vector *stripe_vectors(const struct stripe_reader *r, uint32_t chunk);
 /* Turns a loaded column that is in parts into texts. */
@@ -187,8 +201,9 @@ int stripe_join(struct stripe_reader *r, uint32_t chunk, unsigned column);
 /* block_desc.receive_delta_ns, after a load with EVENT_ENRICHMENT. */
 uint32_t stripe_receive_delta(const struct stripe_reader *r, uint32_t place);
 
-/* Writes the event with its type, time and symbol, and with `fields`, which are loaded. An event
- * that was kept whole needs EVENT_ALL_FIELDS. Returns its length, or -EILSEQ. */
+/* Writes the event with its type and symbol, with its time if that is loaded, and with `fields`,
+ * which are loaded. An event that was kept whole needs EVENT_ALL_FIELDS. Returns its length, or
+ * -EILSEQ. */
 int stripe_restore_event(const struct stripe_reader *r, uint32_t chunk, uint32_t row,
                          uint32_t symbol, uint32_t fields, uint8_t ret[STRIPE_EVENT_BYTES]);
 

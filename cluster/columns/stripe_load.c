@@ -8,12 +8,16 @@
 
 #include "cluster/columns/numbers.h"
 #include "cluster/columns/stripe_reader.h"
+#include "proto/event.pb.h"
 
 #define SLAB_BYTES (112u << 10) /* so that malloc() does not map each one anew */
 #define LINE_BYTES 64u          /* a wide store is slow if it spans two lines of the cache */
 /* All that is decompressed comes from the payloads, or is smaller than their descriptors. Joined
  * parts count once more. */
 #define TEXT_BYTES_MAX (3 * STRIPE_PAYLOAD_MAX)
+
+static_assert(LINE_BYTES % (NUMBERS_GROUP * sizeof(uint64_t)) == 0, "values fill whole groups");
+static_assert(STRIPE_WITH_TIMES == EVENT_TOP_BIT(sluice_v1_Event_timestamp_ns_tag));
 
 /* Memory that is given out in pieces, and taken back all at once. */
 struct slab {
@@ -24,6 +28,20 @@ struct slab {
 
 static const uint64_t zero[1 + STRIPE_SLACK_BYTES / sizeof(uint64_t)];
 static const struct stripe_vector absent = { zero, .text = (const uint8_t *)zero };
+
+#define ROWS_4(i)   (i), (i) + 1, (i) + 2, (i) + 3
+#define ROWS_16(i)  ROWS_4(i), ROWS_4((i) + 4), ROWS_4((i) + 8), ROWS_4((i) + 12)
+#define ROWS_64(i)  ROWS_16(i), ROWS_16((i) + 16), ROWS_16((i) + 32), ROWS_16((i) + 48)
+#define ROWS_256(i) ROWS_64(i), ROWS_64((i) + 64), ROWS_64((i) + 128), ROWS_64((i) + 192)
+
+struct stripe_selection stripe_all_rows(uint32_t rows)
+{
+    static const uint16_t all[] = { ROWS_256(0), ROWS_256(256), ROWS_256(512), ROWS_256(768) };
+
+    static_assert(sizeof all / sizeof *all == STRIPE_CHUNK_ROWS);
+    assert(rows <= STRIPE_CHUNK_ROWS);
+    return (struct stripe_selection){ all, rows };
+}
 
 int stripe_reader_open(struct stripe_reader **ret)
 {
@@ -111,13 +129,13 @@ static int read_piece(const struct byte_source *from, struct stripe_piece p, str
 
     to->bytes = 0;
     to->failed = false;
-    if (buffer_room(to, p.bytes + STRIPE_SLACK_BYTES) == NULL)
+    if (buffer_room(to, p.bytes + NUMBERS_SLACK_BYTES) == NULL)
         return -ENOMEM;
     if (p.bytes > 0)
         e = byte_source_read(from, to->data, p.bytes, p.offset);
     if (e == 0 && crc32c(0, to->data, p.bytes) != p.crc)
         e = -EILSEQ;
-    memset(to->data + p.bytes, 0, STRIPE_SLACK_BYTES);
+    memset(to->data + p.bytes, 0, NUMBERS_SLACK_BYTES);
     to->bytes = e == 0 ? p.bytes : 0;
     return e;
 }
@@ -147,6 +165,7 @@ struct loading {
     struct stripe_reader *reader;
     const struct byte_source *from;
     const struct stripe_chunk *chunk;
+    struct stripe_selection selected; /* of the current column */
     bool has_heavy;
     unsigned parts;
 };
@@ -166,7 +185,7 @@ static int load_numbers(struct loading *l, struct stripe_cursor *c, uint64_t low
                                           .mask = head.unit != 0 ? STRIPE_CHUNK_ROWS - 1 : 0 };
     **ret = head.lowest;
     if (head.unit != 0)
-        numbers_unpack(c, &head, n, *ret);
+        numbers_unpack(c, &head, n, l->selected, *ret);
     return c->is_bad ? -EILSEQ : 0;
 }
 
@@ -190,8 +209,10 @@ static int load_words(struct loading *l, struct stripe_cursor *c, unsigned words
         return e;
     if ((text = take_memory(l->reader, bytes)) == NULL)
         return -ENOMEM;
-    for (uint32_t i = 0, n = ret->mask != 0 ? l->chunk->rows : 1; i < n; i++)
-        value[i] = word[value[i]];
+    const struct stripe_selection loaded = ret->mask != 0 ? l->selected : stripe_all_rows(1);
+
+    for (const uint16_t *row = loaded.row; row < loaded.row + loaded.n; row++)
+        value[*row] = word[value[*row]];
     ret->text = memcpy(text, begin, bytes);
     ret->highest = bytes - STRIPE_SLACK_BYTES;
     return 0;
@@ -269,6 +290,8 @@ static int load_field(struct loading *l, const struct stripe_column *k, unsigned
         const unsigned n =
             (unsigned)stripe_take(c, levels > 0 ? STRIPE_IN_PARTS : STRIPE_WORDS_MAX);
 
+        if (n == STRIPE_IN_PARTS || n == 0) /* an offset depends on all rows, and so does a join */
+            l->selected = stripe_all_rows(l->chunk->rows);
         e = n == STRIPE_IN_PARTS ? load_parts(l, levels, c, ret)
             : n > 0              ? load_words(l, c, n, ret)
                                  : load_texts(l, c, ret);
@@ -308,11 +331,14 @@ static bool is_wanted(const struct stripe *s, unsigned column, uint64_t fields)
         return (fields & EVENT_ALL_FIELDS) == EVENT_ALL_FIELDS;
     if (column == STRIPE_PLACE)
         return (fields & (STRIPE_WITH_PLACES | EVENT_ENRICHMENT)) != 0;
+    if (column == STRIPE_TIME)
+        return (fields & STRIPE_WITH_TIMES) != 0;
     return column < STRIPE_FIELDS || (s->column[column].bit & fields) != 0;
 }
 
 static int load_columns(struct loading *l, struct stripe_vector *vector, uint64_t fields)
 {
+    const struct stripe_selection selected = l->selected;
     struct stripe_reader *r = l->reader;
     const struct stripe *s = r->stripe;
     int e = r->light_of != l->chunk ? read_piece(l->from, l->chunk->light, &r->light) : 0;
@@ -324,13 +350,15 @@ static int load_columns(struct loading *l, struct stripe_vector *vector, uint64_
         const size_t bytes = stripe_take(&c, UINT32_MAX);
         const uint8_t *body = stripe_take_bytes(&c, bytes);
 
+        l->selected = selected;
         if (body == NULL || column == STRIPE_ABSENT)
             e = -EILSEQ;
         else if (vector[column].value == NULL && is_wanted(s, column, fields))
             e = load_column(l, column, &(struct stripe_cursor){ .left = wire_init(body, bytes) },
                             &vector[column]);
     }
-    if (e == 0 && vector[STRIPE_TIME].value == NULL && l->chunk->time_min > 0)
+    if (e == 0 && vector[STRIPE_TIME].value == NULL && is_wanted(s, STRIPE_TIME, fields) &&
+        l->chunk->time_min > 0)
         e = -EILSEQ;
     for (unsigned column = 0; e == 0 && column < s->columns; column++)
         if (vector[column].value == NULL && is_wanted(s, column, fields))
@@ -373,25 +401,34 @@ static int load_arrivals(struct stripe_reader *r, const struct byte_source *from
     return e;
 }
 
-int stripe_load(struct stripe_reader *r, const struct byte_source *from, uint32_t chunk,
-                uint64_t fields)
+int stripe_load_rows(struct stripe_reader *r, const struct byte_source *from, uint32_t chunk,
+                     uint64_t fields, struct stripe_selection selected)
 {
     const struct stripe *s = r->stripe;
     struct stripe_vector **vector = &r->vector[chunk];
     unsigned column = 0;
     int e = 0;
 
-    assert(chunk < s->chunks);
+    assert(chunk < s->chunks && selected.n > 0);
     if (*vector == NULL && (*vector = take_zeros(r, s->columns * sizeof **vector)) == NULL)
         return -ENOMEM;
     while (column < s->columns &&
            ((*vector)[column].value != NULL || !is_wanted(s, column, fields)))
         column++;
     if (column < s->columns)
-        e = load_columns(&(struct loading){ r, from, .chunk = &s->chunk[chunk] }, *vector, fields);
+        e = load_columns(&(struct loading){ r, from, &s->chunk[chunk], .selected = selected },
+                         *vector, fields);
     if (e == 0 && (fields & EVENT_ENRICHMENT) != 0 && r->receive_delta == NULL)
         e = load_arrivals(r, from);
     return e;
+}
+
+int stripe_load(struct stripe_reader *r, const struct byte_source *from, uint32_t chunk,
+                uint64_t fields)
+{
+    assert(chunk < r->stripe->chunks);
+    return stripe_load_rows(r, from, chunk, fields | STRIPE_WITH_TIMES,
+                            stripe_all_rows(r->stripe->chunk[chunk].rows));
 }
 
 const struct stripe_vector *stripe_vectors(const struct stripe_reader *r, uint32_t chunk)

@@ -99,6 +99,8 @@ int stripe_restore_event(const struct stripe_reader *r, uint32_t chunk, uint32_t
             *to++ = TAG(type, WIRE_VARINT);
             *to++ = s->chunk[chunk].type;
         } else if (*step == STEP_TIME) {
+            if (v[STRIPE_TIME].value == NULL)
+                continue;
             *to++ = TAG(timestamp_ns, WIRE_FIXED64);
             to = mempcpy(to, &(uint64_t){ stripe_value(&v[STRIPE_TIME], row) }, sizeof(uint64_t));
         } else if (*step == STEP_SYMBOL) {

@@ -24,14 +24,53 @@ static struct stripe_writer *writer; /* one for all, since it must forget each s
 static uint64_t below(uint64_t limit) { return sample_below(&luck, limit); }
 static uint64_t any_number(void) { return sample_random(&luck) >> below(64); }
 
+/* Every row, a run, or about one row in up to 200. */
+static struct stripe_selection any_selection(uint32_t n, uint16_t row[STRIPE_CHUNK_ROWS])
+{
+    const uint64_t shape = below(3), one_in = 1 + below(200), first = below(n);
+    const uint64_t end = first + 1 + below(n - first);
+    struct stripe_selection s = { .row = row };
+
+    for (uint16_t i = 0; i < n; i++)
+        if (shape == 0 || i == first || (shape == 1 ? i > first && i < end : below(one_in) == 0))
+            row[s.n++] = i;
+    return s;
+}
+
+/* With each instruction set that this processor has. */
+static void expect_numbers(struct wire packed, const uint64_t *value, uint32_t n)
+{
+    uint16_t row[STRIPE_CHUNK_ROWS];
+    const struct stripe_selection s = any_selection(n, row);
+
+    for (unsigned k = 0; k == 0 || numbers_all_loops[k - 1] != &numbers_baseline; k++) {
+        struct stripe_cursor c = { .left = packed };
+        struct numbers head = numbers_begin(&c);
+        uint64_t again[STRIPE_CHUNK_ROWS];
+        uint32_t wrong = 0;
+
+        if (!(head.loops = numbers_all_loops[k])->works())
+            continue;
+        for (uint32_t i = 0; i < n; i++)
+            again[i] = head.lowest;
+        if (head.unit != 0)
+            numbers_unpack(&c, &head, n, s, again);
+        assert_false(c.is_bad);
+        assert_int_equal(wire_left(&c.left), 0);
+        for (uint32_t i = 0; i < s.n; i++)
+            wrong += again[row[i]] != value[row[i]];
+        assert_int_equal(wrong, 0);
+    }
+}
+
 static void test_numbers_of_any_shape_come_back(void **state)
 {
     for (unsigned round = 0; round < 20000; round++) {
         const uint32_t n = 1 + (uint32_t)below(below(2) ? STRIPE_CHUNK_ROWS : 9);
         const uint64_t base = any_number(), unit = below(2) ? 1 : any_number(), shape = below(4);
         const unsigned shift = (unsigned)below(64);
-        uint64_t value[STRIPE_CHUNK_ROWS], again[STRIPE_CHUNK_ROWS], x = 0;
-        uint8_t bytes[NUMBERS_BYTES_MAX + 8];
+        uint64_t value[STRIPE_CHUNK_ROWS], x = 0;
+        uint8_t bytes[NUMBERS_BYTES_MAX + NUMBERS_SLACK_BYTES];
 
         for (uint32_t i = 0; i < n; i++) {
             const uint64_t step = below(50) == 0 ? any_number() : sample_random(&luck) >> shift;
@@ -41,17 +80,7 @@ static void test_numbers_of_any_shape_come_back(void **state)
                                                              : x + step;
             value[i] = base + unit * x;
         }
-        struct stripe_cursor c = { .left = { bytes, numbers_pack(bytes, value, n) } };
-        struct numbers head = numbers_begin(&c);
-
-        head.is_wide &= round % 2 == 0; /* both ways, if the processor has both */
-        for (uint32_t i = 0; i < n; i++)
-            again[i] = head.lowest;
-        if (head.unit != 0)
-            numbers_unpack(&c, &head, n, again);
-        assert_false(c.is_bad);
-        assert_int_equal(wire_left(&c.left), 0);
-        assert_memory_equal(value, again, n * sizeof *value);
+        expect_numbers((struct wire){ bytes, numbers_pack(bytes, value, n) }, value, n);
     }
 }
 
