@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "base/decimal.h"
 #include "cluster/columns/stripe_format.h"
 #include "event/event_member.h"
 #include "proto/event.pb.h"
@@ -37,6 +36,51 @@ static bool add_cuts(void *arg, struct value text)
 static unsigned keys_of(const struct banded *b)
 {
     return b->of != NULL ? KEY_OF_BAND + b->cuts + 1u : 2 * (b->cuts + 1u);
+}
+
+/* --- the fields of a trade or quote ----------------------------------------------------------- */
+
+#define PRICE_BIAS (UINT64_C(1) << 63)
+
+/* number * unit > cut holds exactly if number > floor(cut / unit). */
+static void scale_cuts(struct banded *b)
+{
+    for (unsigned scale = 0; scale <= DECIMAL_SCALE_MAX; scale++) {
+        const __int128 unit = decimal_power(DECIMAL_SCALE_MAX - scale);
+        struct scaled_cuts *to = &b->at_scale[scale];
+
+        memset(to->cut, 0xff, sizeof to->cut);
+        for (unsigned c = 0; c < b->cuts; c++) {
+            const __int128 cut = b->cut[c] / unit - (b->cut[c] % unit < 0);
+            const __int128 bias = b->is_price ? PRICE_BIAS : 0;
+
+            to->below += cut < -bias;
+            if (cut >= -bias && cut < UINT64_MAX - bias)
+                to->cut[c] = (uint64_t)(cut + bias);
+        }
+    }
+}
+
+/* The usual values of is_price and cuts come as constants, for loops of their own. */
+INLINE void find_of_member(const struct banded *b, bool is_price, unsigned cuts,
+                           struct stripe_vector number, struct stripe_vector scale,
+                           struct stripe_selection selected, uint64_t *restrict ret)
+{
+    const uint64_t keys = keys_of(b);
+
+    for (const uint16_t *row = selected.row; row < selected.row + selected.n; row++) {
+        const uint64_t wire = stripe_value(&number, *row);
+        const uint64_t n = is_price ? (uint64_t)wire_unzigzag(wire) + PRICE_BIAS : wire;
+        /* A row with a higher scale is not plain. */
+        const struct scaled_cuts *at =
+            &b->at_scale[MIN(stripe_value(&scale, *row), DECIMAL_SCALE_MAX)];
+        uint64_t band = at->below;
+
+#pragma GCC unroll 2
+        for (unsigned c = 0; c < cuts; c++)
+            band += n > at->cut[c];
+        ret[*row] = ret[*row] * keys + 2 * band + (wire == 0);
+    }
 }
 
 /* --- the fields of a schema ------------------------------------------------------------------- */
@@ -121,14 +165,15 @@ INLINE unsigned key_of(const struct banded *b, enum schema_kind kind, uint64_t w
 
 /* Most rows of a message that is one text have one of a few texts, or the same as the last row. */
 static void find_of_cells(const struct banded *b, const struct scan *s, const struct scan_field *p,
-                          uint32_t rows, uint64_t *restrict ret)
+                          struct stripe_selection selected, uint64_t *restrict ret)
 {
     struct {
         uint64_t text;
         unsigned key;
     } known[2 * STRIPE_WORDS_MAX] = { 0 }, *k;
 
-    for (uint32_t i = 0; i < rows; i++) {
+    for (const uint16_t *row = selected.row; row < selected.row + selected.n; row++) {
+        const uint32_t i = *row;
         const uint64_t text = stripe_value(&p->vector, i);
 
         k = &known[(text * 0x9e3779b97f4a7c15u >> 32) % (2 * STRIPE_WORDS_MAX)];
@@ -148,38 +193,39 @@ static void find_of_cells(const struct banded *b, const struct scan *s, const st
 
 /* SCHEMA_BYTES stands for any field without bands. */
 INLINE void find_of_column(const struct banded *b, enum schema_kind kind, const struct scan *s,
-                           const struct scan_field *p, uint32_t rows, uint64_t *restrict ret)
+                           const struct scan_field *p, struct stripe_selection selected,
+                           uint64_t *restrict ret)
 {
     const struct stripe_vector v = p->vector;
     const bool all_have = scan_body_all_have(p);
     const uint64_t keys = keys_of(b);
+    const uint16_t *const end = selected.row + selected.n;
 
-    for (uint32_t i = 0; i < rows; i++)
-        ret[i] = ret[i] * keys +
-                 (kind == SCHEMA_BYTES ? KEY_OF_BAND : key_of(b, kind, stripe_value(&v, i)));
-    for (uint32_t i = 0; !all_have && i < rows; i++)
-        if (!scan_body_has(s, p, i))
-            ret[i] -= ret[i] % keys - KEY_IS_NULL;
+    for (const uint16_t *row = selected.row; row < end; row++)
+        ret[*row] = ret[*row] * keys +
+                    (kind == SCHEMA_BYTES ? KEY_OF_BAND : key_of(b, kind, stripe_value(&v, *row)));
+    for (const uint16_t *row = selected.row; !all_have && row < end; row++)
+        if (!scan_body_has(s, p, *row))
+            ret[*row] -= ret[*row] % keys - KEY_IS_NULL;
 }
 
 static void find_of_field(const struct banded *b, const struct scan *s, unsigned chunk,
-                          uint64_t *restrict ret)
+                          struct stripe_selection selected, uint64_t *restrict ret)
 {
     const struct schema_field *f = b->of;
-    const uint32_t rows = s->stripe->chunk[chunk].rows;
     struct scan_field p;
 
     scan_body_find(s, chunk, f, &p);
     if ((p.outer->kind == SCHEMA_MESSAGE || f->form != SCHEMA_BARE) && p.vector.parts == 0)
-        find_of_cells(b, s, &p, rows, ret);
+        find_of_cells(b, s, &p, selected, ret);
     else if (!b->has_bands)
-        find_of_column(b, SCHEMA_BYTES, s, &p, rows, ret);
+        find_of_column(b, SCHEMA_BYTES, s, &p, selected, ret);
     else if (f->kind == SCHEMA_INT64)
-        find_of_column(b, SCHEMA_INT64, s, &p, rows, ret);
+        find_of_column(b, SCHEMA_INT64, s, &p, selected, ret);
     else if (f->kind == SCHEMA_DOUBLE)
-        find_of_column(b, SCHEMA_DOUBLE, s, &p, rows, ret);
+        find_of_column(b, SCHEMA_DOUBLE, s, &p, selected, ret);
     else
-        find_of_column(b, f->kind, s, &p, rows, ret);
+        find_of_column(b, f->kind, s, &p, selected, ret);
 }
 
 bool bands_stand_for(const struct bands *b, const struct pattern *p, const struct schema_field *f)
@@ -230,6 +276,7 @@ void bands_init(struct bands *ret, const struct pattern *p, uint32_t fields, uin
         }
         if (b->cuts == 0) /* the pattern may not have asked for its scale */
             b->scale_field = 0;
+        scale_cuts(b);
         ret->fields |= EVENT_DETAIL_BIT(field);
         ret->keys *= keys_of(b);
     }
@@ -239,36 +286,24 @@ void bands_init(struct bands *ret, const struct pattern *p, uint32_t fields, uin
 }
 
 void bands_find(const struct bands *bands, const struct scan *s, unsigned chunk,
-                uint64_t ret[STRIPE_CHUNK_ROWS])
+                struct stripe_selection selected, uint64_t ret[STRIPE_CHUNK_ROWS])
 {
     const enum scan_message message =
         bands->type == sluice_v1_EventType_TRADE ? SCAN_TRADE : SCAN_QUOTE;
-    const uint32_t rows = s->stripe->chunk[chunk].rows;
 
     assert(bands->n > 0 && bands->type == s->stripe->chunk[chunk].type);
-    memset(ret, 0, rows * sizeof *ret);
-    for (unsigned k = 0; k < bands->n; k++) {
-        const struct banded b = bands->of[k];
+    memset(ret, 0, s->stripe->chunk[chunk].rows * sizeof *ret);
+    for (const struct banded *b = bands->of; b < bands->of + bands->n; b++) {
+        const struct stripe_vector number = *scan_column(s, chunk, message, b->field);
+        const struct stripe_vector scale = *scan_column(s, chunk, message, b->scale_field);
 
-        if (b.of != NULL) {
-            find_of_field(&b, s, chunk, ret);
-            continue;
-        }
-        const struct stripe_vector number = *scan_column(s, chunk, message, b.field);
-        const struct stripe_vector scale = *scan_column(s, chunk, message, b.scale_field);
-
-        for (uint32_t i = 0; i < rows; i++) {
-            const uint64_t n = stripe_value(&number, i);
-            /* A row with a higher scale is not plain. */
-            const uint64_t unit = decimal_power(
-                DECIMAL_SCALE_MAX - (unsigned)MIN(stripe_value(&scale, i), DECIMAL_SCALE_MAX));
-            const __int128 units = b.is_price ? (__int128)wire_unzigzag(n) * (int64_t)unit
-                                              : (__int128)((unsigned __int128)n * unit);
-            unsigned band = 0;
-
-            for (unsigned c = 0; c < b.cuts; c++)
-                band += units > b.cut[c];
-            ret[i] = ret[i] * keys_of(&b) + 2 * band + (n == 0);
-        }
+        if (b->of != NULL)
+            find_of_field(b, s, chunk, selected, ret);
+        else if (b->cuts > 2)
+            find_of_member(b, b->is_price, b->cuts, number, scale, selected, ret);
+        else if (b->is_price)
+            find_of_member(b, true, 2, number, scale, selected, ret);
+        else
+            find_of_member(b, false, 2, number, scale, selected, ret);
     }
 }

@@ -10,6 +10,7 @@
 #ifndef SLUICE_STORE_QUERY_BANDS_H
 #define SLUICE_STORE_QUERY_BANDS_H
 
+#include "base/decimal.h"
 #include "pattern/pattern.h"
 #include "query/engine/scan.h"
 
@@ -27,6 +28,12 @@ struct bands {
         bool has_bands;                /* else the key only tells whether a row has that field */
         /* A band ends with each. They are units of 10^-18, or for `of` the ranks of bands.c. */
         __int128 cut[BANDS_CUTS_MAX];
+        /* Of a trade or quote: the cuts in the units of each scale, with prices raised by 2^63.
+         * Those that are below every number are only counted, and unused ones are UINT64_MAX. */
+        struct scaled_cuts {
+            uint64_t cut[BANDS_CUTS_MAX];
+            unsigned below;
+        } at_scale[DECIMAL_SCALE_MAX + 1];
     } of[EVENT_NUMBERS];
 };
 
@@ -36,8 +43,8 @@ void bands_init(struct bands *ret, const struct pattern *p, uint32_t fields, uin
 /* With n > 0: do the keys of bands_find() tell all that the pattern reads in a schema's field? */
 bool bands_stand_for(const struct bands *b, const struct pattern *p, const struct schema_field *f);
 
-/* Gives each plain row of a loaded chunk a key, which tells the bands of all its numbers. */
+/* Gives each selected plain row of a chunk a key, which tells the bands of all its numbers. */
 void bands_find(const struct bands *b, const struct scan *s, unsigned chunk,
-                uint64_t ret[STRIPE_CHUNK_ROWS]);
+                struct stripe_selection selected, uint64_t ret[STRIPE_CHUNK_ROWS]);
 
 #endif

@@ -9,7 +9,6 @@
 
 #include "base/alloc.h"
 #include "base/decimal.h"
-#include "base/utf8.h"
 #include "proto/event.pb.h"
 #include "query/engine/scan_body.h"
 #include "query/engine/verdicts.h"
@@ -33,7 +32,7 @@ struct scanning {
     uint32_t watched_first, watched_last; /* no symbol outside of these is watched */
     unsigned type;                        /* of the current chunk */
     uint8_t layout_flags[STRIPE_LAYOUTS_MAX];
-    uint8_t flags[STRIPE_CHUNK_ROWS + 16]; /* 16 zeros follow the chunk's rows */
+    struct scan_selection rows;
 };
 
 /* --- the directory ---------------------------------------------------------------------------- */
@@ -227,79 +226,152 @@ static uint32_t scale_bits(unsigned type)
                                                : 0;
 }
 
-/* Fills g->flags from the layouts and the scales. Returns whether all rows are plain. */
-static bool mark_rows(struct scanning *g, uint8_t chunk)
+/* Selects the rows of the watched symbols, and notes their symbols. Most runs are short, so each
+ * gets 16 rows at once, of which the next run overwrites the surplus. */
+static void select_runs(struct scanning *g, uint8_t chunk)
 {
-    const struct scan *s = g->scan;
-    const struct stripe_vector *layout = &s->vector[chunk][STRIPE_LAYOUT];
-    const bool of_trades = g->type == sluice_v1_EventType_TRADE;
-    const struct stripe_vector *scale[] = {
-        of_trades ? scan_column(s, chunk, SCAN_TRADE, sluice_v1_Trade_price_scale_tag)
-                  : scan_column(s, chunk, SCAN_QUOTE, sluice_v1_Quote_price_scale_tag),
-        of_trades ? scan_column(s, chunk, SCAN_TRADE, sluice_v1_Trade_size_scale_tag)
-                  : scan_column(s, chunk, SCAN_QUOTE, sluice_v1_Quote_size_scale_tag)
-    };
-    const uint32_t rows = s->stripe->chunk[chunk].rows;
-    uint8_t all = g->layout_flags[layout->value[0]];
+    typedef uint16_t rows8 __attribute__((vector_size(16), aligned(2), may_alias));
+    const struct stripe_chunk *c = &g->scan->stripe->chunk[chunk];
+    const struct stripe_run *const end = c->run + c->runs;
+    const uint8_t *const is_watched = g->is_watched;
+    struct scan_selection *to = &g->rows;
+    uint32_t n = 0;
 
-    memset(g->flags + rows, 0, 16);
-    if (layout->mask == 0)
-        memset(g->flags, all, rows);
-    for (uint32_t i = 0, n = layout->mask != 0 ? rows : 0; i < n; i++)
-        all &= g->flags[i] = g->layout_flags[layout->value[i]];
-    for (unsigned k = 0; k < 2 && scale_bits(g->type) != 0; k++)
-        for (uint32_t i = 0; scale[k]->highest > DECIMAL_SCALE_MAX && i < rows; i++)
-            if (stripe_value(scale[k], i) > DECIMAL_SCALE_MAX)
-                all &= g->flags[i] &= (uint8_t)~ROW_IS_PLAIN;
-    return (all & ROW_IS_PLAIN) != 0;
+    for (const struct stripe_run *at = c->run; at < end; at++) {
+        const struct stripe_run run = *at;
+        const uint32_t rows = is_watched != NULL ? is_watched[run.symbol] * run.rows : run.rows;
+        uint16_t i = 0;
+
+        do {
+            rows8 *symbol = (rows8 *)&to->symbol[run.first + i], *row = (rows8 *)&to->room[n + i];
+
+            symbol[0] = symbol[1] = (rows8){ 0 } + run.symbol;
+            row[0] = (rows8){ 0, 1, 2, 3, 4, 5, 6, 7 } + (uint16_t)(run.first + i);
+            row[1] = row[0] + 8;
+        } while ((i += 16) < rows);
+        n += rows;
+    }
+    to->chunk = chunk;
+    to->selected = (struct stripe_selection){ to->room, n };
 }
 
-/* The first row from `row` on that the pattern does not leave out, or the chunk's end. */
-static inline uint32_t next_candidate(const struct scanning *g, uint32_t row)
-{
-    const uint8_t looked_at = ROW_MATCHES_NOT | g->scan->wish.keeps_unmatched;
-    unsigned skipped = (g->flags[row] & looked_at) == ROW_MATCHES_NOT ? 16 : 0;
-
-    for (; skipped == 16; row += skipped)
-        skipped = bytes16_first((bytes16_load(g->flags + row) & looked_at) != ROW_MATCHES_NOT);
-    return row;
-}
-
-/* Lists the rows of the wanted symbols, times and places that may match. Returns their number. */
-__attribute__((always_inline)) static inline uint32_t
-list_rows(struct scanning *g, uint8_t chunk, bool is_bounded, bool is_judged, struct scan_row *ret)
+static int load(struct scanning *g, uint64_t fields)
 {
     struct scan *s = g->scan;
-    const struct stripe_chunk *c = &s->stripe->chunk[chunk];
-    const struct stripe_vector time = s->vector[chunk][STRIPE_TIME],
-                               place = s->vector[chunk][STRIPE_PLACE].value != NULL
-                                           ? s->vector[chunk][STRIPE_PLACE]
-                                           : s->vector[chunk][STRIPE_ABSENT];
-    const uint64_t from_ns = s->wish.from_ns, width_ns = s->wish.to_ns - from_ns;
-    const uint32_t first = first_place(g, c->type), places = g->place_end - first;
-    uint32_t n = 0, candidates = 0, watched = 0, i = 0;
+    const uint8_t chunk = g->rows.chunk;
+    const int e = stripe_load_rows(s->reader, s->input.source, chunk, fields, g->rows.selected);
 
-    for (const struct stripe_run *run = c->run; run < c->run + c->runs; run++) {
-        const uint32_t end = run->first + run->rows;
-        const uint16_t symbol = run->symbol;
+    s->vector[chunk] = e == 0 ? stripe_vectors(s->reader, chunk) : NULL;
+    return e;
+}
 
-        if (g->is_watched != NULL && !g->is_watched[symbol])
-            continue;
-        watched += run->rows;
-        i = MAX(i, run->first);
-        for (; i < end; i++, candidates++) {
-            if (is_judged && (i = next_candidate(g, i)) >= end)
-                break;
-            const uint64_t time_ns = stripe_value(&time, i);
-            const uint32_t at = (uint32_t)stripe_value(&place, i);
+/* Zeros if they are not loaded. */
+static struct stripe_vector places_of(const struct stripe_vector *column)
+{
+    return column[column[STRIPE_PLACE].value != NULL ? STRIPE_PLACE : STRIPE_ABSENT];
+}
 
-            ret[n] =
-                (struct scan_row){ time_ns, (uint16_t)at, symbol, (uint16_t)i, chunk, g->flags[i] };
-            n += !is_bounded || ((time_ns - from_ns < width_ns) & (at - first < places));
-        }
+/* Keeps the rows whose value in a column lies from `from` to before `to`. */
+static int select_range(struct scanning *g, unsigned column, uint64_t from, uint64_t to)
+{
+    struct scan_selection *rows = &g->rows;
+    const int e = load(g, column == STRIPE_TIME ? STRIPE_WITH_TIMES : STRIPE_WITH_PLACES);
+    uint32_t n = 0;
+
+    if (e < 0)
+        return e;
+    const struct stripe_vector v = g->scan->vector[rows->chunk][column];
+
+    for (uint32_t i = 0, all = rows->selected.n; i < all; i++) {
+        rows->room[n] = rows->room[i];
+        n += stripe_value(&v, rows->room[n]) - from < to - from;
     }
-    s->unmatched += watched - candidates;
-    return n;
+    rows->selected.n = n;
+    return 0;
+}
+
+static int select_times(struct scanning *g, const struct stripe_chunk *c)
+{
+    const struct scan_wish *w = &g->scan->wish;
+
+    return c->time_min < w->from_ns || c->time_max >= w->to_ns
+               ? select_range(g, STRIPE_TIME, w->from_ns, w->to_ns)
+               : 0;
+}
+
+static int select_places(struct scanning *g, const struct stripe_chunk *c)
+{
+    const uint32_t first = first_place(g, c->type);
+
+    return first > 0 || g->place_end < g->scan->stripe->events
+               ? select_range(g, STRIPE_PLACE, first, g->place_end)
+               : 0;
+}
+
+/* Gives the selected rows their flags, from the layouts and the scales. */
+static int mark_rows(struct scanning *g, const struct stripe_chunk *c)
+{
+    struct scan_selection *rows = &g->rows;
+    const uint16_t *const first = rows->selected.row, *const end = first + rows->selected.n;
+    const int e = load(g, scale_bits(c->type) | g->pattern_fields);
+
+    if (e < 0)
+        return e;
+    if (c->type != g->type)
+        use_type(g, c->type);
+    const struct stripe_vector *column = g->scan->vector[rows->chunk];
+    const struct stripe_vector layout = column[STRIPE_LAYOUT];
+    uint8_t all = g->layout_flags[stripe_value(&layout, *first)], any = all;
+
+    memset(rows->flags, all, c->rows);
+    for (const uint16_t *row = first; layout.mask != 0 && row < end; row++) {
+        const uint8_t flags = rows->flags[*row] = g->layout_flags[layout.value[*row]];
+
+        all &= flags;
+        any |= flags;
+    }
+    for (uint32_t bits = scale_bits(c->type) >> EVENT_NUMBERS; bits != 0; bits &= bits - 1) {
+        const struct stripe_vector *scale = scan_column(
+            g->scan, rows->chunk, c->type == sluice_v1_EventType_TRADE ? SCAN_TRADE : SCAN_QUOTE,
+            (unsigned)__builtin_ctz(bits));
+
+        for (const uint16_t *row = first; scale->highest > DECIMAL_SCALE_MAX && row < end; row++)
+            if (stripe_value(scale, *row) > DECIMAL_SCALE_MAX)
+                all &= rows->flags[*row] &= (uint8_t)~ROW_IS_PLAIN;
+    }
+    rows->flags_of_all = all;
+    rows->flags_of_any = any;
+    return 0;
+}
+
+static int select_matches(struct scanning *g, const struct stripe_chunk *c)
+{
+    const uint32_t before = g->rows.selected.n;
+    const int e = g->pattern_fields == 0
+                      ? 0
+                      : scan_body_check(g->scan, g->rows.chunk, g->pattern_fields)
+                            ?: verdicts_judge(g->scan, &g->rows, g->pattern_fields);
+
+    g->scan->unmatched += before - g->rows.selected.n;
+    return e;
+}
+
+static void list_rows(const struct scanning *g, struct scan_row *restrict ret)
+{
+    const struct scan_selection *rows = &g->rows;
+    const struct stripe_vector time = g->scan->vector[rows->chunk][STRIPE_TIME];
+    const struct stripe_vector place = places_of(g->scan->vector[rows->chunk]);
+
+    for (uint32_t i = 0; i < rows->selected.n; i++) {
+        const uint16_t row = rows->selected.row[i];
+
+        ret[i] = (struct scan_row){ stripe_value(&time, row),
+                                    (uint16_t)stripe_value(&place, row),
+                                    rows->symbol[row],
+                                    row,
+                                    rows->chunk,
+                                    rows->flags[row] };
+    }
 }
 
 static bool wants_source(const struct query *q, const uint8_t *text, size_t bytes)
@@ -369,47 +441,56 @@ static int keep_visible(const struct scanning *g, struct scan_row *row, uint32_t
     return kept;
 }
 
-/* Loads in steps, so that a chunk without wanted rows costs only the columns that tell so. */
-static int scan_chunk(struct scanning *g, uint8_t chunk)
+/* Adds the selected rows to the result, if they are visible, and loads the reader's columns. */
+static int add_rows(struct scanning *g, const struct stripe_chunk *c)
 {
     struct scan *s = g->scan;
-    const struct stripe_chunk *c = &s->stripe->chunk[chunk];
-    const bool has_all_places = first_place(g, c->type) == 0 && g->place_end == s->stripe->events;
-    const bool is_bounded =
-        !has_all_places || c->time_min < s->wish.from_ns || c->time_max >= s->wish.to_ns;
-    const uint64_t filter =
-        g->pattern_fields | (g->query->sources > 0 || g->withdrawals_n > 0 ? SOURCE_BIT : 0) |
-        scale_bits(c->type) |
-        (s->wish.needs_places || !has_all_places || g->withdrawals_n > 0 ? STRIPE_WITH_PLACES : 0) |
-        (s->fields & EVENT_ENRICHMENT);
+    struct scan_selection *rows = &g->rows;
+    const bool are_plain = (rows->flags_of_all & ROW_IS_PLAIN) != 0;
     struct scan_row *row = s->spare + s->rows;
-    int n = stripe_load(s->reader, s->input.source, chunk, filter);
+    int n =
+        load(g, !are_plain
+                    ? UINT32_MAX
+                    : STRIPE_WITH_TIMES | (s->fields & EVENT_ENRICHMENT) |
+                          (g->query->sources > 0 || g->withdrawals_n > 0 ? SOURCE_BIT : 0) |
+                          (s->wish.needs_places || g->withdrawals_n > 0 ? STRIPE_WITH_PLACES : 0));
 
     if (n < 0)
         return n;
-    s->vector[chunk] = stripe_vectors(s->reader, chunk);
-    if (c->type != g->type)
-        use_type(g, c->type);
-    const bool are_plain = mark_rows(g, chunk);
-
-    if (!are_plain && (n = stripe_load(s->reader, s->input.source, chunk, UINT32_MAX)) < 0)
+    list_rows(g, row);
+    if ((n = keep_visible(g, row, rows->selected.n, are_plain)) < 0)
         return n;
-    if (g->pattern_fields != 0 &&
-        ((n = scan_body_check(s, chunk, g->pattern_fields)) < 0 ||
-         (n = verdicts_judge(s, chunk, g->pattern_fields, g->is_watched, g->flags)) < 0))
-        return n;
-    n = (int)(g->pattern_fields != 0 ? list_rows(g, chunk, true, true, row)
-              : is_bounded           ? list_rows(g, chunk, true, false, row)
-                                     : list_rows(g, chunk, false, false, row));
-    if (n == 0 || (n = keep_visible(g, row, (uint32_t)n, are_plain)) <= 0) {
-        s->vector[chunk] = NULL;
-        return n;
-    }
+    for (int i = 0; (uint32_t)n < rows->selected.n && i < n; i++)
+        rows->room[i] = row[i].row;
+    rows->selected.n = (uint32_t)n;
     s->rows += (uint32_t)n;
-    n = stripe_load(s->reader, s->input.source, chunk, s->fields);
-    if (n < 0 || (s->wish.fields & EVENT_DETAIL_BIT(sluice_v1_Custom_body_tag)) != 0)
-        return n; /* such a reader gets bodies only in restored events */
-    return scan_body_check(s, chunk, s->wish.fields & ~g->pattern_fields);
+    return 0;
+}
+
+static int load_wanted(struct scanning *g, const struct stripe_chunk *c)
+{
+    struct scan *s = g->scan;
+    const int e = load(g, s->fields);
+
+    if (e < 0 || (s->wish.fields & EVENT_DETAIL_BIT(sluice_v1_Custom_body_tag)) != 0)
+        return e; /* such a reader gets bodies only in restored events */
+    return scan_body_check(s, g->rows.chunk, s->wish.fields & ~g->pattern_fields);
+}
+
+/* Each step decodes its columns only for the rows that the steps before it have left. */
+static int scan_chunk(struct scanning *g, uint8_t chunk)
+{
+    static int (*const step[])(struct scanning *, const struct stripe_chunk *) = {
+        select_times, select_places, mark_rows, select_matches, add_rows, load_wanted
+    };
+    int e = 0;
+
+    select_runs(g, chunk);
+    for (size_t i = 0; e == 0 && g->rows.selected.n > 0 && i < sizeof step / sizeof *step; i++)
+        e = step[i](g, &g->scan->stripe->chunk[chunk]);
+    if (g->rows.selected.n == 0)
+        g->scan->vector[chunk] = NULL;
+    return e;
 }
 
 /* --- sorting ---------------------------------------------------------------------------------- */
@@ -427,22 +508,25 @@ static void swap_rows(struct scan *s)
     s->spare = row;
 }
 
-/* Puts the rows into the order of the log, which is nearly that of time. */
+/* Puts the rows into the order of the log, which is nearly that of time. A bitmap of their places
+ * tells how many come before each. */
 static int sort_by_place(struct scan *s)
 {
-    const struct scan_row *from = s->row;
-    struct scan_row *to = s->spare;
+    const struct scan_row *const from = s->row, *const end = from + s->rows;
+    const uint32_t words = howmany(s->stripe->events, 64);
+    struct scan_row *restrict to = s->spare;
+    uint64_t has[howmany(STRIPE_EVENTS_MAX, 64)];
+    uint16_t before[howmany(STRIPE_EVENTS_MAX, 64)];
     uint32_t n = 0;
 
-    memset(s->by_place, 0, s->stripe->events * sizeof *s->by_place);
-    for (uint32_t i = 0; i < s->rows; i++)
-        s->by_place[from[i].place] = (uint16_t)(i + 1);
-    for (uint32_t place = 0; place < s->stripe->events; place++) {
-        s->by_place[n] = s->by_place[place];
-        n += s->by_place[place] != 0;
-    }
-    for (uint32_t i = 0; i < n; i++)
-        to[i] = from[s->by_place[i] - 1];
+    memset(has, 0, words * sizeof *has);
+    for (const struct scan_row *row = from; row < end; row++)
+        has[row->place / 64] |= UINT64_C(1) << row->place % 64;
+    for (uint32_t i = 0; i < words; n += (uint32_t)__builtin_popcountll(has[i++]))
+        before[i] = (uint16_t)n;
+    for (const struct scan_row *row = from; row < end; row++)
+        to[before[row->place / 64] - 1 +
+           __builtin_popcountll(has[row->place / 64] << (63 - row->place % 64))] = *row;
     swap_rows(s);
     return n == s->rows ? 0 : -EILSEQ;
 }
@@ -472,12 +556,12 @@ static void sort_by_time(struct scan *s)
 
 static int sort_rows(struct scan *s)
 {
-    const int e = s->rows > s->stripe->events / 64 ? sort_by_place(s) : 0;
-
     assert(s->wish.needs_places);
-    if (e < 0)
-        return e;
-    sort_by_time(s);
+    if (end_of_rise(s->row, 0, s->rows) < s->rows) {
+        if (sort_by_place(s) < 0)
+            return -EILSEQ;
+        sort_by_time(s);
+    }
     if (s->wish.order == SCAN_NEWEST_FIRST) {
         for (uint32_t i = 0; i < s->rows; i++)
             s->spare[i] = s->row[s->rows - 1 - i];
@@ -492,10 +576,8 @@ static void free_rows(struct scan *s)
 {
     free(s->row);
     free(s->spare);
-    free(s->by_place);
     free(s->score);
     s->row = s->spare = NULL;
-    s->by_place = NULL;
     s->score = NULL;
     s->room = 0;
 }
@@ -509,9 +591,8 @@ static int make_room(struct scan *s)
         free_rows(s);
         s->row = malloc(room * sizeof *s->row);
         s->spare = malloc(room * sizeof *s->spare);
-        s->by_place = malloc(room * sizeof *s->by_place);
         s->score = malloc(room);
-        if (s->row == NULL || s->spare == NULL || s->by_place == NULL || s->score == NULL)
+        if (s->row == NULL || s->spare == NULL || s->score == NULL)
             return -ENOMEM;
         s->room = room;
     }
@@ -595,12 +676,10 @@ void scan_free_columns(struct scan *s)
     free(s->enrichment);
     s->enrichment = NULL;
     free(s->spare);
-    free(s->by_place);
     free(s->score);
     s->reader = NULL;
     s->verdicts = NULL;
     s->spare = NULL;
-    s->by_place = NULL;
     s->score = NULL;
     s->room = 0;
 }

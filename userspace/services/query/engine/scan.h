@@ -6,7 +6,7 @@
  * the same code as an event from the log.
  *
  * Thread:  one owner. scan_run() may be a task of the pool, unless the stripe is in the bucket.
- * Memory:  34 bytes for each event of the stripe, and its loaded columns. It is kept for the next.
+ * Memory:  33 bytes for each event of the stripe, and its loaded columns. It is kept for the next.
  * Errors:  as stripe.h.
  */
 #ifndef SLUICE_STORE_QUERY_SCAN_H
@@ -49,6 +49,16 @@ struct scan_wish {
     void *then_arg;
 };
 
+/* The rows of one chunk while a scan narrows them. The arrays have values for the selected rows. */
+struct scan_selection {
+    struct stripe_selection selected;
+    uint8_t chunk;
+    uint8_t flags_of_all, flags_of_any;
+    uint8_t flags[STRIPE_CHUNK_ROWS];
+    uint16_t symbol[STRIPE_CHUNK_ROWS + 16];
+    uint16_t room[STRIPE_CHUNK_ROWS + 16]; /* for selected.row */
+};
+
 enum scan_message { SCAN_EVENT, SCAN_TRADE, SCAN_QUOTE, SCAN_CUSTOM, SCAN_MESSAGES };
 
 struct scan {
@@ -75,7 +85,6 @@ struct scan {
     struct unpacked *directory;
     struct stripe_reader *reader;
     struct scan_row *spare;
-    uint16_t *by_place;
     uint32_t room;
     struct verdicts *verdicts;
     struct buffer event, kept;

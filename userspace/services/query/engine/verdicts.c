@@ -153,12 +153,13 @@ static void add_columns(struct buffer *context, struct keys *keys, const struct 
 }
 
 /* Bands take the place of the numbers, unless those are as quick. */
-static int find_keys(struct verdicts *v, const struct scan *s, unsigned chunk, uint32_t fields,
-                     const struct schema *schema, struct keys *ret)
+static int find_keys(struct verdicts *v, const struct scan *s, const struct scan_selection *rows,
+                     uint32_t fields, struct keys *ret)
 {
+    const struct schema *schema = s->schema;
+    const unsigned chunk = rows->chunk;
     const struct matcher *m = s->wish.query->match_arg;
     struct buffer context = v->next_context;
-
     const uint8_t type = s->stripe->chunk[chunk].type;
 
     if (v->bands.type != type || v->schema != schema) {
@@ -169,7 +170,7 @@ static int find_keys(struct verdicts *v, const struct scan *s, unsigned chunk, u
     add_columns(&context, ret, s, chunk, fields, NULL);
     if ((ret->n > 1 || !ret->are_small) && v->bands.n > 0) {
         add_columns(&context, ret, s, chunk, fields, &v->bands);
-        bands_find(&v->bands, s, chunk, v->band);
+        bands_find(&v->bands, s, chunk, rows->selected, v->band);
         add_key(ret, v->band, v->bands.keys <= SMALL_KEYS);
     }
     v->next_context = v->context;
@@ -182,13 +183,11 @@ static int find_keys(struct verdicts *v, const struct scan *s, unsigned chunk, u
     return 0;
 }
 
-/* Some rows of a chunk. The symbol is theirs if the pattern reads it. */
 struct judging {
     struct scan *scan;
+    struct scan_selection *rows;
     uint32_t fields;
     struct keys keys;
-    uint8_t chunk;
-    uint16_t symbol;
 };
 
 /* Returns the row's flag, or an error. A row that does not fit its schema, or whose schema has just
@@ -198,84 +197,102 @@ static int ask(const struct judging *j, uint32_t row)
     const struct scan *s = j->scan;
     const struct matcher *m = s->wish.query->match_arg;
     struct event_view *view = &s->verdicts->view;
-    int e = stripe_restore_event(s->reader, j->chunk, row, j->symbol, j->fields, s->event.data);
+    const unsigned chunk = j->rows->chunk;
+    int e =
+        stripe_restore_event(s->reader, chunk, row, j->rows->symbol[row], j->fields, s->event.data);
 
     if (e >= 0)
         e = event_view_init(view, s->event.data, (size_t)e, NULL, 0, NULL);
     e = e ?: pattern_match_event(m->pattern, view);
     const bool is_open =
-        view->has_misfit || schemas_of_type(s->stripe->chunk[j->chunk].type) != s->verdicts->schema;
+        view->has_misfit || schemas_of_type(s->stripe->chunk[chunk].type) != s->verdicts->schema;
 
     return e < 0 ? e : is_open ? 0 : e == 1 ? ROW_MATCHES : ROW_MATCHES_NOT;
 }
 
-static int judge_small(const struct judging *j, uint32_t first, uint32_t end,
-                       uint8_t *restrict flags)
-{
-    struct verdicts *v = j->scan->verdicts;
-    const uint64_t *key = j->keys.value[0];
-
-    if (v->small_generation != v->generation)
-        memset(v->small, 0, sizeof v->small);
-    v->small_generation = v->generation;
-    for (uint32_t i = first; i < end; i++) {
-        int flag = v->small[key[i]];
-
-        if ((flags[i] & ROW_IS_PLAIN) == 0)
-            continue;
-        if (__builtin_expect(flag == 0, 0)) {
-            if ((flag = ask(j, i)) < 0)
-                return flag;
-            v->small[key[i]] = (uint8_t)flag;
-        }
-        flags[i] |= (uint8_t)flag;
-    }
-    return 0;
-}
-
-/* With too many keys, it asks for each row. */
-static int judge(const struct judging *j, uint32_t first, uint32_t end, uint8_t *flags)
+/* As ask(), unless the verdict of the row's key is known. With too many keys, it always asks. */
+static inline int judge(const struct judging *j, uint32_t row)
 {
     const struct keys *keys = &j->keys;
     struct verdicts *v = j->scan->verdicts;
+    uint64_t key[KEYS_MAX] = { 0 }, hash = 0;
+    int flag;
 
-    if (keys->n == 1 && keys->are_small)
-        return judge_small(j, first, end, flags);
-    for (uint32_t i = first; i < end; i++) {
-        uint64_t key[KEYS_MAX] = { 0 }, hash = 0;
+    if (keys->n == 1 && keys->are_small) {
+        uint8_t *known = &v->small[keys->value[0][row]];
 
-        if ((flags[i] & ROW_IS_PLAIN) == 0)
-            continue;
-        for (unsigned k = 0; k < MIN(keys->n, KEYS_MAX); k++)
-            hash = (hash + (key[k] = keys->value[k][i])) * 0x9e3779b97f4a7c15ull;
-        struct known_verdict *known = &v->slot[hash >> (64 - SLOT_BITS)];
-
-        if (known->generation != v->generation || keys->n > KEYS_MAX ||
-            memcmp(known->key, key, sizeof key) != 0) {
-            const int flag = ask(j, i);
-
-            if (flag < 0)
-                return flag;
-            *known =
-                (struct known_verdict){ { key[0], key[1], key[2] }, v->generation, (uint8_t)flag };
-        }
-        flags[i] |= known->flag;
+        if (*known == 0 && (flag = ask(j, row)) != 0)
+            return flag < 0 ? flag : (*known = (uint8_t)flag);
+        return *known;
     }
-    return 0;
+    for (unsigned k = 0; k < MIN(keys->n, KEYS_MAX); k++)
+        hash = (hash + (key[k] = keys->value[k][row])) * 0x9e3779b97f4a7c15ull;
+    struct known_verdict *known = &v->slot[hash >> (64 - SLOT_BITS)];
+
+    if (known->generation != v->generation || keys->n > KEYS_MAX ||
+        memcmp(known->key, key, sizeof key) != 0) {
+        if ((flag = ask(j, row)) < 0)
+            return flag;
+        *known = (struct known_verdict){ { key[0], key[1], key[2] }, v->generation, (uint8_t)flag };
+    }
+    return known->flag;
 }
 
-int verdicts_judge(struct scan *s, uint8_t chunk, uint32_t fields, const uint8_t *is_watched,
-                   uint8_t *flags)
+/* Copies the rows whose small key is not known to fail. Most rows of a selective pattern cost no
+ * more than this loop. */
+static struct stripe_selection sift(const uint8_t *verdict, const uint64_t *key,
+                                    struct stripe_selection from, uint16_t *to)
 {
-    const struct stripe_chunk *c = &s->stripe->chunk[chunk];
-    const struct schema *schema = s->schema;
-    struct judging j = { s, fields, .chunk = chunk };
-    const bool reads_symbol = (j.fields & EVENT_TOP_BIT(sluice_v1_Event_symbol_tag)) != 0;
+    size_t n = 0;
+
+#pragma GCC unroll 8
+    for (uint32_t i = 0; i < from.n; i++) {
+        const uint16_t row = from.row[i];
+
+        to[n] = row;
+        n += verdict[key[row]] < ROW_MATCHES_NOT;
+    }
+    return (struct stripe_selection){ to, (uint32_t)n };
+}
+
+/* Judges rows that share a generation, and copies those that stay. Returns their number, or an
+ * error. `to` may be in front of from.row in the same array. */
+static int judge_rows(const struct judging *j, struct stripe_selection from, uint16_t *to)
+{
+    const uint8_t keeps = j->scan->wish.keeps_unmatched;
+    struct verdicts *v = j->scan->verdicts;
+    uint8_t *flags = j->rows->flags;
+    int n = 0;
+
+    if (j->keys.n == 1 && j->keys.are_small) {
+        if (v->small_generation != v->generation)
+            memset(v->small, 0, sizeof v->small);
+        v->small_generation = v->generation;
+        if ((j->rows->flags_of_all & ROW_IS_PLAIN) != 0 && (j->rows->flags_of_any & keeps) == 0)
+            from = sift(v->small, j->keys.value[0], from, to);
+    }
+    for (uint32_t i = 0; i < from.n; i++) {
+        const uint16_t row = from.row[i];
+        const int flag = (flags[row] & ROW_IS_PLAIN) != 0 ? judge(j, row) : 0;
+
+        if (flag < 0)
+            return flag;
+        flags[row] |= (uint8_t)flag;
+        to[n] = row;
+        n += (flags[row] & (ROW_MATCHES_NOT | keeps)) != ROW_MATCHES_NOT;
+    }
+    return n;
+}
+
+int verdicts_judge(struct scan *s, struct scan_selection *rows, uint32_t fields)
+{
+    const bool reads_symbol = (fields & EVENT_TOP_BIT(sluice_v1_Event_symbol_tag)) != 0;
+    const struct stripe_selection all = rows->selected;
+    struct judging j = { s, rows, .fields = fields };
     int e;
 
-    assert(j.fields != 0);
-    if (c->type != sluice_v1_EventType_TRADE && c->type != sluice_v1_EventType_QUOTE &&
-        schema == NULL)
+    assert(fields != 0);
+    if ((rows->flags_of_any & ROW_IS_PLAIN) == 0)
         return 0;
     if (s->verdicts != NULL && s->verdicts->generation > UINT32_MAX - 2 * STRIPE_CHUNK_ROWS) {
         verdicts_close(s->verdicts);
@@ -283,14 +300,19 @@ int verdicts_judge(struct scan *s, uint8_t chunk, uint32_t fields, const uint8_t
     }
     if (s->verdicts == NULL && (s->verdicts = calloc(1, sizeof *s->verdicts)) == NULL)
         return -ENOMEM;
-    e = find_keys(s->verdicts, s, chunk, j.fields, schema, &j.keys);
-    if (!reads_symbol && is_watched == NULL)
-        return e ?: judge(&j, 0, c->rows, flags);
-    for (const struct stripe_run *run = c->run; e == 0 && run < c->run + c->runs; run++) {
-        j.symbol = run->symbol;
+    if ((e = find_keys(s->verdicts, s, rows, fields, &j.keys)) < 0)
+        return e;
+    rows->selected = (struct stripe_selection){ rows->room, 0 };
+    for (uint32_t first = 0, end; first < all.n; first = end) {
+        end = reads_symbol ? first : all.n;
+        while (end < all.n && rows->symbol[all.row[end]] == rows->symbol[all.row[first]])
+            end++;
         s->verdicts->generation += reads_symbol;
-        if (is_watched == NULL || is_watched[run->symbol])
-            e = judge(&j, run->first, run->first + run->rows, flags);
+        e = judge_rows(&j, (struct stripe_selection){ all.row + first, end - first },
+                       rows->room + rows->selected.n);
+        if (e < 0)
+            return e;
+        rows->selected.n += (uint32_t)e;
     }
-    return e;
+    return 0;
 }

@@ -14,10 +14,10 @@
 /* The fields that the query's pattern reads, or 0 if only the query's own thread can ask it. */
 uint32_t verdicts_fields(const struct query *q);
 
-/* Adds ROW_MATCHES or ROW_MATCHES_NOT to the flags of a chunk's plain rows, unless their symbol is
- * not watched. Those fields are loaded. A scan keeps its pattern until it frees s->verdicts. */
-int verdicts_judge(struct scan *s, uint8_t chunk, uint32_t fields, const uint8_t *is_watched,
-                   uint8_t *flags);
+/* Adds ROW_MATCHES or ROW_MATCHES_NOT to the flags of the selected plain rows, and deselects those
+ * that the scan leaves out. Those fields are loaded. A scan keeps its pattern until it frees
+ * s->verdicts. */
+int verdicts_judge(struct scan *s, struct scan_selection *rows, uint32_t fields);
 void verdicts_close(struct verdicts *v); /* safe on NULL */
 
 #endif
