@@ -11,9 +11,13 @@
 #include "cluster/columns/stripe_format.h"
 #include "proto/event.pb.h"
 
+static_assert(EVENT_SYMBOL_BYTES_MAX <= UINT8_MAX, "stripe_symbol.bytes");
+
 struct opening {
+    uint8_t *directory;
     struct stripe_cursor c;
     struct stripe *stripe;
+    uint8_t *steps; /* where those of the next layout go */
     uint32_t runs;
     uint32_t offset, end; /* of the next piece, and of all */
 };
@@ -49,14 +53,31 @@ static void take_records(struct opening *o)
     assert(s->events <= STRIPE_EVENTS_MAX && rest_at <= STRIPE_PAYLOAD_MAX);
 }
 
-static void take_symbols(struct opening *o)
+/* Only the symbols' texts and the layouts' steps are kept of the directory's bytes. */
+static int take_symbols(struct opening *o)
 {
     struct stripe *s = o->stripe;
+    struct stripe_cursor c = o->c; /* a copy stays in registers */
+    struct stripe_symbol *const first = s->symbol, *const end = first + s->symbols;
+    size_t bytes = 0;
 
-    for (uint32_t i = 0; i < s->symbols; i++)
-        s->symbol[i].bytes = (uint32_t)stripe_take(&o->c, EVENT_SYMBOL_BYTES_MAX);
-    for (uint32_t i = 0; i < s->symbols; i++)
-        s->symbol[i].text = stripe_take_bytes(&o->c, s->symbol[i].bytes);
+    for (struct stripe_symbol *symbol = first; symbol < end; symbol++)
+        bytes += symbol->bytes = (uint8_t)stripe_take(&c, EVENT_SYMBOL_BYTES_MAX);
+    const uint8_t *const texts = stripe_take_bytes(&c, bytes);
+    const size_t room = bytes + s->layouts * STRIPE_STEPS_MAX + STRIPE_SLACK_BYTES;
+
+    o->c = c;
+    if (texts == NULL)
+        return -EILSEQ;
+    if ((s->texts = malloc(room)) == NULL)
+        return -ENOMEM;
+    s->memory_bytes += room;
+    o->steps = mempcpy(s->texts, texts, bytes);
+    memset(o->steps, 0, STRIPE_SLACK_BYTES);
+    bytes = 0;
+    for (struct stripe_symbol *symbol = first; symbol < end; bytes += symbol++->bytes)
+        symbol->text = s->texts + bytes;
+    return 0;
 }
 
 static void take_columns(struct opening *o)
@@ -83,7 +104,11 @@ static void take_layout(struct opening *o, struct stripe_layout *l)
 
     l->detail = (uint8_t)stripe_take(&o->c, EVENT_NUMBERS - 1);
     l->steps = (uint8_t)stripe_take(&o->c, STRIPE_STEPS_MAX);
-    l->step = stripe_take_bytes(&o->c, l->steps);
+    const uint8_t *steps = stripe_take_bytes(&o->c, l->steps);
+
+    l->step = o->steps;
+    if (steps != NULL)
+        o->steps = mempcpy(o->steps, steps, l->steps);
     for (unsigned i = 0; !o->c.is_bad && i < l->steps; i++) {
         const unsigned step = l->step[i];
 
@@ -118,8 +143,7 @@ static void take_chunks(struct opening *o)
 {
     struct stripe *s = o->stripe;
     struct stripe_cursor *c = &o->c;
-    struct stripe_run *run = s->runs;
-    uint32_t runs = 0, rows = 0;
+    uint32_t runs = 0;
 
     for (struct stripe_chunk *k = s->chunk; k < s->chunk + s->chunks; runs += k++->runs) {
         k->type = (uint8_t)stripe_take(c, BLOCK_TYPES - 1);
@@ -131,21 +155,36 @@ static void take_chunks(struct opening *o)
         k->heavy = take_piece(o);
         c->is_bad |= k->runs == 0 || s->symbols == 0;
     }
-    for (uint32_t k = 0; !c->is_bad && k < s->chunks; k++)
-        for (uint32_t i = 0, symbol = 0; i < s->chunk[k].runs; i++, run++) {
-            symbol += (uint32_t)stripe_take(c, s->symbols - 1 - symbol);
-            assert(run < s->runs + o->runs);
-            run->symbol = (uint16_t)symbol;
-        }
-    run = s->runs;
-    for (struct stripe_chunk *k = s->chunk; k < s->chunk + s->chunks; rows += k++->rows) {
-        for (uint32_t i = 0; i < k->runs; i++, k->rows += run++->rows) {
-            run->first = k->rows;
-            run->rows = (uint16_t)stripe_take(c, STRIPE_CHUNK_ROWS - k->rows);
-            c->is_bad |= run->rows == 0;
+}
+
+static void take_runs(struct opening *o)
+{
+    struct stripe *s = o->stripe;
+    struct stripe_cursor c = o->c; /* a copy stays in registers */
+    struct stripe_run *run = s->runs;
+    const uint32_t last_symbol = s->symbols - 1;
+    uint32_t events = 0;
+
+    for (const struct stripe_chunk *k = s->chunk; k < s->chunk + s->chunks; k++) {
+        assert(run == k->run && run + k->runs <= s->runs + o->runs);
+        for (uint32_t left = k->runs, symbol = 0; left > 0; left--) {
+            symbol += (uint32_t)stripe_take(&c, last_symbol - symbol);
+            run++->symbol = (uint16_t)symbol;
         }
     }
-    c->is_bad |= rows != s->events;
+    run = s->runs;
+    for (struct stripe_chunk *k = s->chunk; k < s->chunk + s->chunks; events += k++->rows) {
+        uint16_t rows = 0;
+
+        for (uint32_t left = k->runs; left > 0; left--, rows += run++->rows) {
+            run->first = rows;
+            run->rows = (uint16_t)stripe_take(&c, STRIPE_CHUNK_ROWS - rows);
+            c.is_bad |= run->rows == 0;
+        }
+        k->rows = rows;
+    }
+    c.is_bad |= events != s->events;
+    o->c = c;
 }
 
 /* Gives all lists one block of zeros. */
@@ -159,12 +198,12 @@ static int make_lists(struct opening *o)
     s->record = calloc(1, bytes);
     if (s->record == NULL)
         return -ENOMEM;
-    s->symbol = (void *)(s->record + s->records);
-    s->chunk = (void *)(s->symbol + s->symbols);
+    s->chunk = (void *)(s->record + s->records);
     s->layout = (void *)(s->chunk + s->chunks);
     s->column = (void *)(s->layout + s->layouts);
     s->runs = (void *)(s->column + s->columns);
-    s->memory_bytes += bytes;
+    s->symbol = (void *)(s->runs + o->runs);
+    s->memory_bytes = sizeof *s + bytes;
     return 0;
 }
 
@@ -186,12 +225,16 @@ static int take_directory(struct opening *o)
     if (make_lists(o) < 0)
         return -ENOMEM;
     take_records(o);
-    take_symbols(o);
+    const int e = take_symbols(o);
+
+    if (e < 0)
+        return e;
     take_columns(o);
     s->layout[STRIPE_KEPT_WHOLE].fields = EVENT_ALL_FIELDS;
     for (uint32_t i = 1; i < s->layouts; i++)
         take_layout(o, &s->layout[i]);
     take_chunks(o);
+    take_runs(o);
     s->arrivals = take_piece(o);
     s->rest = take_piece(o);
     return c->is_bad || wire_left(&c->left) > 0 || o->offset != o->end ? -EILSEQ : 0;
@@ -199,7 +242,6 @@ static int take_directory(struct opening *o)
 
 static int unpack_directory(struct opening *o, const uint8_t *stored, size_t bytes)
 {
-    struct stripe *s = o->stripe;
     uint32_t crc;
 
     memcpy(&crc, stored, sizeof crc);
@@ -209,13 +251,11 @@ static int unpack_directory(struct opening *o, const uint8_t *stored, size_t byt
 
     if (crc != crc32c(0, stored, bytes) || plain_bytes > STRIPE_DIRECTORY_MAX)
         return -EILSEQ;
-    s->directory = malloc(plain_bytes + STRIPE_SLACK_BYTES);
-    if (s->directory == NULL)
+    o->directory = malloc(plain_bytes + 1);
+    if (o->directory == NULL)
         return -ENOMEM;
-    s->memory_bytes = sizeof *s + plain_bytes;
-    memset(s->directory + plain_bytes, 0, STRIPE_SLACK_BYTES);
-    o->c.left = wire_init(s->directory, plain_bytes);
-    return ZSTD_decompress(s->directory, plain_bytes, stored, bytes) == plain_bytes ? 0 : -EILSEQ;
+    o->c.left = wire_init(o->directory, plain_bytes);
+    return ZSTD_decompress(o->directory, plain_bytes, stored, bytes) == plain_bytes ? 0 : -EILSEQ;
 }
 
 int stripe_open(struct stripe **ret, const struct byte_source *from, struct stripe_extent x)
@@ -233,6 +273,7 @@ int stripe_open(struct stripe **ret, const struct byte_source *from, struct stri
     e = e ?: byte_source_read(from, stored, x.directory_bytes, o.end);
     e = e ?: unpack_directory(&o, stored, x.directory_bytes) ?: take_directory(&o);
     free(stored);
+    free(o.directory);
     if (e < 0)
         stripe_close(o.stripe);
     else
@@ -245,7 +286,7 @@ void stripe_close(struct stripe *s)
     if (s == NULL)
         return;
     free(s->record);
-    free(s->directory);
+    free(s->texts);
     free(s);
 }
 

@@ -11,7 +11,7 @@
  * right ones, and that is the caller's job.
  *
  * Thread:  an open stripe never changes, so threads may share it. A reader has one owner.
- * Memory:  a stripe: about 20 bytes for each run, and 130 for each record. A reader: 8 bytes for
+ * Memory:  a stripe: 15 bytes and the symbol for each run, and 48 for each record. A reader: 8 bytes for
  *          each loaded value that is not the same in its whole chunk, and the loaded texts.
  * Errors:  -EILSEQ: the bytes are damaged; -ENOMEM; or the source's error.
  */
@@ -61,9 +61,10 @@ struct stripe_record {
     bool is_whole;
 };
 
-struct stripe_symbol {
+/* Packed, because symbols take most of the memory of the cached directories. */
+struct __attribute__((packed)) stripe_symbol {
     const uint8_t *text; /* with 16 readable bytes after its end */
-    uint32_t bytes;
+    uint8_t bytes;
 };
 
 struct stripe_run {
@@ -108,7 +109,7 @@ struct stripe {
     struct stripe_piece arrivals, rest;
     size_t memory_bytes;
     struct stripe_run *runs;
-    uint8_t *directory;
+    uint8_t *texts; /* those of the symbols, and the layouts' steps */
 };
 
 /* Reads the directory, with one read. In the source, the stripe begins at offset 0. */
