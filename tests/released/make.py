@@ -666,6 +666,7 @@ def table(target: str) -> None:
             {"type": "trade", "price": 11, "size": 2, "tradeId": "b", "sequence": 1, "venue": "NYSE ARCA"},
             {"type": "trade", "price": 99, "size": 4, "tradeId": "c", "sequence": 3},
             {"type": "trade", "cancels": "c"},
+            {"type": "bar", "open": 1, "high": 3, "low": 1, "close": 2, "volume": 6, "length": "1m"},
             {"type": "bar", "open": 1, "high": 3, "low": 1, "close": 2, "volume": 7, "length": "1m"},
             {"type": "orderbook", "bids": levels, "isSnapshot": True}]
         lines = [json.dumps({**e, "source": "released", "id": f"{day}/{i}", "symbol": "S" * 80,

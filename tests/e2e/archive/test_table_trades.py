@@ -30,13 +30,16 @@ def send(node: Node, *ticks: Tick, own: bytes = b"") -> int:
                        trade=ev.Trade(price=int(t.price), size=int(t.size), venue=t.venue, conditions=t.conditions,
                                       sequence=t.sequence, trade_id=t.trade_id, cancels=t.cancels,
                                       corrects=t.corrects)).SerializeToString() + own for t in ticks]
+    return store(node, events)
 
+
+def store(node: Node, events: list[bytes]) -> int:
     def index() -> int:
         with Stream(node.port, hello=False) as s:
             s.send(client_frame(1, wire.Hello(protocol=1, history=True).SerializeToString()))
             receipt = s.next().HasField("welcome") and s.batch(events)
             return receipt.index if receipt and receipt.refused == 0 else 0
-    return int(wait_until(index, "the trades are stored"))
+    return int(wait_until(index, "the events are stored"))
 
 
 def cells(t: Tick) -> tuple[Any, ...]:
@@ -123,6 +126,56 @@ def test_withdrawals_and_retention() -> None:
         node.cli("log", "prune", "--before", str(kept), "--yes")
         wait_until(lambda: node.status().table.rows == 3, "the pruned cancel has left the table")
         expect_trades(node, [*trades, cancel])
+
+
+def send_bars(node: Node, volume: int, *places: tuple[int, str]) -> str:
+    """Sends a bar of each day and symbol in one record, and returns its position."""
+    events = [ev.Event(type=ev.BAR, source="vendor", id=b"%d" % next(numbers), symbol=symbol,
+                       timestamp_ns=BEGIN_NS + day * DAY,
+                       bar=ev.Bar(open=1, high=1, low=1, close=1, volume=volume + n, length_ns=DAY)).SerializeToString()
+              for n, (day, symbol) in enumerate(places)]
+    return "1-%d" % store(node, events)
+
+
+def expect_bars(node: Node, standing: list[int], amended: list[int]) -> set[str]:
+    """Compares the volumes, and returns the names of the files."""
+    reached(node, "table")
+    files: Files = table_rig.files(node.status().table.location)
+    expect_equal(sorted((r["type"], r["volume"]) for rows in files.values() for r in rows),
+                 [*(("_amended", v) for v in amended), *(("bar", v) for v in standing)], "the bars")
+    node.insist("table", "verify")
+    return set(files)
+
+
+def test_earlier_revisions_of_bars_are_amended() -> None:
+    """in the same commit or a later one, and no longer once the revision is withdrawn"""
+    with node_with_table("bars", table__compact_after_s=3600) as node:
+        send_bars(node, 10, (0, "A"), (0, "A"), (1, "A"), (1, "B"), (2, "A"))
+        before = expect_bars(node, [11, 12, 13, 14], [10])
+        place = send_bars(node, 20, (1, "A"), (2, "B"))
+        after = expect_bars(node, [11, 13, 14, 20, 21], [10, 12])
+        expect_equal(len(before - after), 1, "the files that were written again")
+        node.insist("withdraw", "add", "vendor", place, place, "--yes", "--while-running")
+        expect_bars(node, [11, 12, 13, 14], [10])
+        node.cli("withdraw", "undo", "1", "--yes")
+        expect_bars(node, [11, 13, 14, 20, 21], [10, 12])
+
+
+@needs_releases
+def test_revised_bars_of_the_previous_release() -> None:
+    """they stay until the upgrade is finished, and then only the files with earlier revisions are written again"""
+    node = node_with_table("old-bars", table__compact_after_s=3600)
+    for n, binaries in enumerate([earlier("0.9"), BIN, earlier("0.9")], 1):
+        node.binaries = binaries
+        with node:
+            send_bars(node, 10 * n, (n, "A"), (n, "A"), (10 + n, "A"))
+            before = expect_bars(node, [10 * k + i for k in range(1, n + 1) for i in range(3)], [])
+    node.binaries = BIN
+    with node:
+        node.insist("cluster", "upgrade", "finish")
+        send_bars(node, 40, (20, "A"))
+        after = expect_bars(node, [11, 12, 21, 22, 31, 32, 40], [10, 20, 30])
+        expect_equal(len(before & after), 3, "the files that have stayed")
 
 
 def test_failover() -> None:

@@ -305,7 +305,7 @@ static void drop_the_terms(void)
 {
     struct progress_text text;
     struct iceberg_change change = { .property = text.property,
-                                     .properties = PROGRESS_PROPERTIES - 5,
+                                     .properties = 5, /* those in front of the terms */
                                      .keep_ms = 3600000 };
     struct data_files files = { 0 };
     struct bucket_call c = { 0 };

@@ -59,7 +59,7 @@ class HiddenBars:
             if earlier and bar_of(earlier[1])[1] != bar:
                 symbol = time_and_symbol[SYMBOL_AT:].decode(errors="replace")
                 fact = (f"rows {earlier[0]} and {row} have the same time and the symbol {symbol!r}, but they differ, "
-                        "and queries for bars take only the last one")
+                        "and queries take only the last one")
                 self.warning = self.warning or fact
                 if not is_revision(head, earlier[1], rest):
                     self.doubt = (f'{fact}. If they are different instruments, give each its own symbol, as with '

@@ -43,8 +43,8 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
     ROW(ANY_QUERY, "as-of", "POINT", FLAG_TEXT(as_of), \
         "answer as if the log ended at this time, index or event id") \
     ROW(EVENTS, "as-sent", NULL, FLAG_BOOL(request.as_sent), \
-        "every row as it was sent: cancels and corrections are listed, and\n" \
-        "change no trade (default: only the trades that stand)") \
+        "every row as it was sent, with cancels, corrections, unchanged trades\n" \
+        "and all revisions of bars (default: only the events that stand)") \
     ROW(EVENTS, "withdrawal", "N", FLAG_NUMBER(request.withdrawal, 1, UINT32_MAX), \
         "for admins: only the events that this withdrawal hides") \
     HEADING("\nWhat to print:") \

@@ -7,11 +7,29 @@
 #include <xxhash.h>
 
 #include "base/text_fault.h"
+#include "query/bars/superseded.h"
 
 #define WINDOW_DAYS ((int32_t)(AMENDMENTS_WINDOW_NS / EXPIRY_DAY_NS))
 
+static bool has_bars(const struct data_file *f) { return f->type == sluice_v1_EventType_BAR; }
+
+static bool shares_times(const struct data_files *files, const struct data_file *f)
+{
+    for (size_t i = data_files_of_day(files, f->day); i < files->n && files->at[i].day == f->day;
+         i++) {
+        const struct data_file *other = &files->at[i];
+
+        if (other->type == f->type && other->first != f->first &&
+            other->time_ns_min <= f->time_ns_max && other->time_ns_max >= f->time_ns_min)
+            return true;
+    }
+    return false;
+}
+
 bool amend_may_change(const struct data_files *files, const struct data_file *f)
 {
+    if (has_bars(f))
+        return f->is_split || f->has_ties || shares_times(files, f);
     if (f->type != sluice_v1_EventType_TRADE || f->amendments > 0)
         return f->amendments > 0;
     for (size_t i = data_files_of_day(files, f->day);
@@ -39,11 +57,12 @@ static uint64_t digest_of(const struct changes *all, const struct change *c)
 static int ask_engine(const struct amend_context *c, const struct data_file *f, struct changes *ret)
 {
     const struct tiers_hole *hole = NULL; /* the table goes on without a lost pack */
-    const struct query q = { .type = { sluice_v1_EventType_TRADE },
+    const struct query q = { .type = { f->type },
                              .types = 1,
                              .from_ns = f->time_ns_min,
                              .to_ns = f->time_ns_max + 1,
                              .last = c->last,
+                             .first = has_bars(f) ? f->first : 0,
                              .history = c->history,
                              .expiry = c->expiry,
                              .stop = c->site->stop,
@@ -53,21 +72,24 @@ static int ask_engine(const struct amend_context *c, const struct data_file *f, 
 
     parts_follow(c->site->parts, c->history);
     parts_begin(c->site->parts, c->expiry->first);
-    e = amendments_of(c->site->parts, &q, &result, ret);
+    e = has_bars(f) ? superseded_drop(c->site->parts, &q, &result, ret) ?: changes_sort(ret)
+                    : amendments_of(c->site->parts, &q, &result, ret);
     assert(e <= 0); /* the query has no limits */
-    if (e < 0)
-        return text_fail(c->call->why, sizeof c->call->why, e,
-                         "cancels and corrections cannot be applied to the table: %s",
-                         e == -EMLINK ? "one week has too many of them" : tiers_strerror(e));
-    return 0;
+    if (e == 0)
+        return 0;
+    amendments_fini(ret);
+    return text_fail(c->call->why, sizeof c->call->why, e, "%s cannot be applied to the table: %s",
+                     has_bars(f) ? "revisions of bars" : "cancels and corrections",
+                     e == -EMLINK ? "there are too many of them" : tiers_strerror(e));
 }
 
 int amend_find(const struct amend_context *c, const struct data_file *f, struct changes *ret,
                uint64_t *ret_digest)
 {
     struct changes found = { 0 };
-    const bool has_trades = f->rows > f->amendments;
-    const int e = has_trades && amend_may_change(c->files, f) ? ask_engine(c, f, &found) : 0;
+    const bool asks =
+        has_bars(f) ? c->splits_bars : f->rows > f->amendments && amend_may_change(c->files, f);
+    const int e = asks ? ask_engine(c, f, &found) : 0;
     uint64_t digest = 0;
     uint32_t kept = 0;
 
@@ -80,6 +102,12 @@ int amend_find(const struct amend_context *c, const struct data_file *f, struct 
         found.at[kept++] = found.at[i];
     }
     found.n = kept;
+    for (uint32_t i = 0; has_bars(f) && i < found.voids_n && found.voids[i].index <= f->last; i++) {
+        const struct void_row *bar = &found.voids[i];
+
+        digest +=
+            digest_of(&found, &(struct change){ bar->index, bar->slot, .is_cancelled = true });
+    }
     *ret = found;
     *ret_digest = digest % DATA_DIGEST_END;
     return 0;
@@ -102,11 +130,11 @@ void amend_note_days(struct day_ranges *days, const struct data_files *files,
                      const struct data_file *f)
 {
     if (f->digest != 0 || amend_may_change(files, f))
-        day_ranges_add(days, f->day - WINDOW_DAYS, f->day);
+        day_ranges_add(days, f->day - (has_bars(f) ? 0 : WINDOW_DAYS), f->day);
 }
 
 int amend_check_begin(struct amend_check *k, const struct data_files *files,
-                      const struct day_ranges *days)
+                      const struct progress *p)
 {
     int e = 0;
 
@@ -114,8 +142,11 @@ int amend_check_begin(struct amend_check *k, const struct data_files *files,
     for (size_t i = 0; e == 0 && i < files->n; i++) {
         const struct data_file *f = &files->at[i];
 
-        if (f->is_split && f->rows > f->amendments && day_ranges_have(days, f->day) &&
-            (f->digest != 0 || amend_may_change(files, f)))
+        if (!day_ranges_have(&p->unsettled, f->day))
+            continue;
+        if (has_bars(f) ? !p->splits_bars || amend_may_change(files, f)
+                        : f->is_split && f->rows > f->amendments &&
+                              (f->digest != 0 || amend_may_change(files, f)))
             e = data_files_add(&k->files, f);
     }
     return e;

@@ -1,7 +1,7 @@
 /*
- * amend.h - finds out which trades of a data file were cancelled or corrected, and which files lack
- * such changes. The query engine decides that, so the table and queries follow the same rules.
- * docs/design/query-index.md explains the design.
+ * amend.h - finds out which trades of a data file were cancelled or corrected, which of its bars
+ * were revised, and which files lack such changes. The query engine decides that, so the table and
+ * queries follow the same rules. docs/design/query-index.md explains the design.
  *
  * Thread:  any that may wait for the disk and the bucket.
  * Memory:  that of query/bars/amendments.h.
@@ -14,7 +14,7 @@
 #include "table/progress.h"
 #include "table/site.h"
 
-/* The inputs of a question about the trades of a file. */
+/* The inputs of a question about the events of a file. */
 struct amend_context {
     const struct site *site;
     struct bucket_call *call;
@@ -22,19 +22,21 @@ struct amend_context {
     const struct expiry *expiry;
     uint64_t history; /* of the log */
     uint64_t last;    /* later records do not count */
+    bool splits_bars; /* else no bar has changed, because release 0.9 has to read the table */
 };
 
-/* Does f, or one of the files, have a cancel or correction that could name a trade of f? */
+/* Does f, or one of the files, have a cancel or correction that could name a trade of f? For
+ * bars: may they have a revision of one? */
 bool amend_may_change(const struct data_files *files, const struct data_file *f);
 
-/* Finds the changes of f's trades, and their digest for f's note. After success, the caller ends
+/* Finds the changes of f's events, and their digest for f's note. After success, the caller ends
  * them with amendments_fini(). */
 int amend_find(const struct amend_context *c, const struct data_file *f, struct changes *ret,
                uint64_t *ret_digest);
 /* Returns 1 if f's note has another digest, or else 0. */
 int amend_is_due(const struct amend_context *c, const struct data_file *f);
 
-/* Notes the days whose trades may change because f enters or leaves the table. */
+/* Notes the days whose events may change because f enters or leaves the table. */
 void amend_note_days(struct day_ranges *days, const struct data_files *files,
                      const struct data_file *f);
 
@@ -45,9 +47,9 @@ struct amend_check {
     struct data_files due; /* those that have to be written again */
 };
 
-/* Returns 0 or -ENOMEM. */
+/* Checks the unsettled days. Returns 0 or -ENOMEM. */
 int amend_check_begin(struct amend_check *k, const struct data_files *files,
-                      const struct day_ranges *days);
+                      const struct progress *p);
 void amend_check_fini(struct amend_check *k);
 static inline bool amend_check_is_done(const struct amend_check *k)
 {

@@ -125,7 +125,8 @@ static bool read_note(struct data_file *ret, const struct iceberg_file *stored)
     ret->piece[piece].stored = stored;
     ret->piece[piece].checksum = (uint32_t)field[AT_CHECKSUM];
     if (is_split)
-        return *note == '\0' && field[AT_TYPE] == sluice_v1_EventType_TRADE;
+        return *note == '\0' && (field[AT_TYPE] == sluice_v1_EventType_TRADE ||
+                                 field[AT_TYPE] == sluice_v1_EventType_BAR);
     return *note == '\0' && (field[AT_FORMAT] == FORMAT_PLAIN || ret->has_unread) &&
            field[AT_TYPE] < SETTINGS_TYPES;
 }
@@ -137,8 +138,8 @@ static bool join_piece(struct data_file *f, const struct data_file *more)
 
     while (more->piece[piece].stored == NULL)
         piece++;
-    if (!f->is_split || !more->is_split || f->day != more->day || f->first != more->first ||
-        f->last != more->last || f->piece[piece].stored != NULL)
+    if (!f->is_split || !more->is_split || !data_same_partition(f, more) ||
+        f->first != more->first || f->last != more->last || f->piece[piece].stored != NULL)
         return false;
     f->piece[piece] = more->piece[piece];
     f->rows += more->rows;

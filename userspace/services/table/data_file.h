@@ -7,7 +7,8 @@
  * pack is from before the loss, since no later file reaches across one.
  *
  * A file of trades is *split*: its events are in up to three Parquet files, its pieces, which have
- * the same range, and enter and leave the table together. Other files have one piece.
+ * the same range, and enter and leave the table together. So is a file of bars that has, or may
+ * have, earlier revisions. Other files have one piece.
  *
  * The facts are kept in the note, which is a part of the file's name. Each is a number in base 36:
  *
@@ -41,9 +42,9 @@ enum data_level {
 
 /* The value of `type` differs between the pieces. */
 enum data_piece {
-    DATA_MAIN,       /* `trade`: the trades that stand, with their corrected values */
+    DATA_MAIN,       /* `trade` or `bar`: those that stand, with their corrected values */
     DATA_AMENDMENTS, /* `_amendment`: cancels and corrections */
-    DATA_AMENDED,    /* `_amended`: cancelled and corrected trades, as they were sent */
+    DATA_AMENDED, /* `_amended`: cancelled and corrected trades as they were sent, revised bars */
     DATA_PIECES,
 };
 
@@ -54,16 +55,17 @@ struct data_file {
     uint8_t type, level;
     bool is_misnamed; /* its type has another name now */
     bool is_split;
-    bool has_unread;            /* a body did not fit its schema, or had something unknown */
-    bool is_stale;              /* see revisions.h */
-    uint64_t first, last;       /* records */
+    bool has_ties;        /* two bars have the same symbol and time; only a sorter knows that */
+    bool has_unread;      /* a body did not fit its schema, or had something unknown */
+    bool is_stale;        /* see revisions.h */
+    uint64_t first, last; /* records */
     uint64_t first_ns, last_ns; /* when the log took them, rounded outwards to seconds */
     uint64_t rows;              /* of all pieces, less `corrected`: one for each event */
     uint64_t memory_bytes;      /* that its rows take in a sorter */
     uint64_t time_ns_min, time_ns_max;
     /* These are 0 unless it is split. */
     uint64_t amendments, corrected;
-    uint64_t digest; /* of the changes that are applied to its trades (amend.h); 0: none */
+    uint64_t digest; /* of the changes that are applied to its events (amend.h); 0: none */
     struct {
         const struct iceberg_file *stored; /* borrowed; NULL if it is empty, and in a selection */
         uint32_t checksum;                 /* CRC-32C */

@@ -117,7 +117,7 @@ static void make_group(void *arg, unsigned slot)
         g->failed = file_columns_init(&g->columns, all->shape, all->schemas->of[g->file->type])
                         ?: event_batch_open(&g->batch, &g->columns.all, true);
         if (g->failed == 0 && g->file->piece != DATA_MAIN)
-            event_batch_rename_trades(g->batch, data_piece_name(g->file->piece));
+            event_batch_rename_type(g->batch, g->file->type, data_piece_name(g->file->piece));
     }
     g->failed = g->failed ?: add_rows(all, g);
 }

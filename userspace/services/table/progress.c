@@ -13,12 +13,24 @@
 #define LOAD_ATTEMPTS   4u    /* a writer may remove files while they are read */
 #define LAG_RECORDS_MAX 4096u /* that are read to find the next event */
 
-enum { POSITION, EPOCH, PRUNED, EXPIRED, ROUNDED, TERMS, NODE, WITHDRAWN, UNSETTLED, SCHEMAS };
-static const char *const key[PROGRESS_PROPERTIES] = { "sluice.position",  "sluice.writer-epoch",
-                                                      "sluice.pruned",    "sluice.expired",
-                                                      "sluice.rounded",   "sluice.terms",
-                                                      "sluice.node",      "sluice.withdrawn",
-                                                      "sluice.unsettled", "sluice.schemas" };
+enum {
+    POSITION,
+    EPOCH,
+    PRUNED,
+    EXPIRED,
+    ROUNDED,
+    TERMS,
+    NODE,
+    WITHDRAWN,
+    UNSETTLED,
+    SCHEMAS,
+    BARS
+};
+static const char *const key[PROGRESS_PROPERTIES] = {
+    "sluice.position",  "sluice.writer-epoch", "sluice.pruned",    "sluice.expired",
+    "sluice.rounded",   "sluice.terms",        "sluice.node",      "sluice.withdrawn",
+    "sluice.unsettled", "sluice.schemas",      "sluice.split-bars"
+};
 
 static void raise_to(uint64_t *at, uint64_t value) { *at = value > *at ? value : *at; }
 
@@ -110,9 +122,9 @@ static void write_revisions(const struct revisions *all, char *to)
 
 void progress_write(const struct progress *p, struct progress_text *ret)
 {
-    const char *const value[] = { ret->position,  ret->epoch,  ret->pruned, ret->expired,
-                                  ret->rounded,   ret->terms,  ret->node,   ret->withdrawn,
-                                  ret->unsettled, ret->schemas };
+    const char *const value[] = { ret->position,  ret->epoch,   ret->pruned, ret->expired,
+                                  ret->rounded,   ret->terms,   ret->node,   ret->withdrawn,
+                                  ret->unsettled, ret->schemas, "1" };
     char *expired = ret->expired, *rounded = ret->rounded, *terms = ret->terms;
 
     snprintf(ret->position, sizeof ret->position, "%" PRIu64 "-%" PRIu64 "-%" PRIu64, p->at.epoch,
@@ -135,7 +147,7 @@ void progress_write(const struct progress *p, struct progress_text *ret)
     ret->properties = 0;
     for (unsigned i = 0; i < PROGRESS_PROPERTIES; i++) {
         if ((i != WITHDRAWN || p->withdrawn != 0) && (i != UNSETTLED || p->unsettled.n > 0) &&
-            (i != SCHEMAS || ret->schemas[0] != '\0'))
+            (i != SCHEMAS || ret->schemas[0] != '\0') && (i != BARS || p->splits_bars))
             ret->property[ret->properties++] = (struct iceberg_property){ key[i], value[i] };
     }
 }
@@ -196,6 +208,7 @@ static bool read_summary(const struct iceberg *table, struct progress *p)
     list = list != NULL ? iceberg_summary(table, key[TERMS]) ?: "" : NULL;
     for (; list != NULL && *list != '\0' && p->terms < PROGRESS_TERMS; p->terms++)
         list = take(take(list, &p->term[p->terms].term, ':'), &p->term[p->terms].index, ',');
+    p->splits_bars = iceberg_summary(table, key[BARS]) != NULL;
     return list != NULL && take(take(place, &p->at.index, '-'), &p->record_ns, 0) &&
            read_unsettled(iceberg_summary(table, key[UNSETTLED]) ?: "0,", p) &&
            read_revisions(iceberg_summary(table, key[SCHEMAS]) ?: "", &p->revisions) &&

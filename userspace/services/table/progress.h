@@ -13,10 +13,11 @@
  *   sluice.node          the node that has moved the position (claim.h), or 0
  *   sluice.withdrawn     the digest of the list of withdrawals whose rows are left out, or
  *                        PROGRESS_MIXED. The property is absent if that list is empty
- *   sluice.unsettled     INDEX,FIRST:LAST, the ranges of days whose trades may lack cancels and
- *                        corrections, and the position before that began. Absent without such days
+ *   sluice.unsettled     INDEX,FIRST:LAST, the ranges of days whose events may lack changes, and
+ *                        the position before that began. Absent without such days
  *   sluice.schemas       TYPE:NUMBER:READING:DIGEST:ALL:UNREAD, for each type that has had a schema
  *                        its struct type_revision. Absent without such types
+ *   sluice.split-bars    1: the settled days have no earlier revision among their bars
  *
  * Thread:  any; nothing is shared.
  */
@@ -27,7 +28,7 @@
 #include "table/day_ranges.h"
 #include "table/revisions.h"
 
-#define PROGRESS_PROPERTIES     10u
+#define PROGRESS_PROPERTIES     11u
 #define PROGRESS_MIXED          1u /* files were written with different lists of withdrawals */
 #define PROGRESS_TERMS          16u
 #define PROGRESS_ENTRY_BYTES    46u /* of one type or term in a list */
@@ -61,6 +62,7 @@ struct progress {
     struct day_ranges unsettled;
     uint64_t settled; /* the record up to which all changes are applied, if there are such days */
     struct revisions revisions;
+    bool splits_bars;
 };
 
 struct progress_text {

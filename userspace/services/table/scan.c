@@ -251,7 +251,9 @@ static int begin_split(struct scan *s, struct scan_context *c)
 
     c->amend.last = s->follower.last != UINT64_MAX ? s->follower.last : s->at.index;
     e = amend_find(&c->amend, facts, &changes, &facts->digest);
-    if (e == 0 && (e = split_begin(&s->split, &s->sorter, &changes, &c->expiry)) < 0)
+    facts->is_split |= e < 0 || facts->digest != 0;
+    if (e == 0 && facts->is_split &&
+        (e = split_begin(&s->split, &s->sorter, &changes, &c->expiry)) < 0)
         (void)FAIL(c, e, "a correction cannot be applied to the table: %s", strerror(-e));
     amendments_fini(&changes);
     if (e < 0 && s->may_defer) {
@@ -267,17 +269,20 @@ static int begin_split(struct scan *s, struct scan_context *c)
 static int make_and_upload(struct scan *s, struct scan_context *c)
 {
     struct sorter *pieces = &s->split.pieces;
+    struct data_file *facts = &s->whole.facts;
     int e;
 
     if (sorter_seal(&s->sorter) < 0)
         return FAIL(c, -ENOMEM, "there is no memory to sort the events");
     if (pieces->rows == 0) {
         sorter_describe(&s->sorter, &s->whole);
-        s->whole.facts.is_split = s->whole.facts.type == sluice_v1_EventType_TRADE;
-        if (!s->whole.facts.is_split || !amend_may_change(c->amend.files, &s->whole.facts))
-            return upload(s, c, &s->sorter);
-        if ((e = begin_split(s, c)) < 0)
+        facts->is_split = facts->type == sluice_v1_EventType_TRADE;
+        const bool may_change = amend_may_change(c->amend.files, facts);
+
+        if (may_change && (e = begin_split(s, c)) < 0)
             return e;
+        if (!may_change || !facts->is_split)
+            return upload(s, c, &s->sorter);
     }
     e = pieces->rows > 0 ? upload(s, c, pieces) : 1;
     if (e > 0 && pieces->rows == 0) {

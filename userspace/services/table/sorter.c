@@ -232,6 +232,8 @@ static void count_series(struct sorter_file *f, const struct series *series,
     f->facts.amendments += series->amendments;
     f->facts.time_ns_min = lower(f->facts.time_ns_min, row[0].time_ns);
     f->facts.time_ns_max = higher(f->facts.time_ns_max, row[series->rows - 1].time_ns);
+    for (uint32_t i = 1; series->type == sluice_v1_EventType_BAR && i < series->rows; i++)
+        f->facts.has_ties |= row[i].time_ns == row[i - 1].time_ns;
 }
 
 void sorter_describe(const struct sorter *s, struct sorter_file *ret)

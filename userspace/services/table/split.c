@@ -86,9 +86,8 @@ static int judge(struct splitting *x, const struct row *r)
     struct event_out event;
 
     read_row(&event, r);
-    if (!expiry_sees(x->expiry, event.index, event.record_ns, sluice_v1_EventType_TRADE)) {
-        removed_note(&x->split->removed, x->expiry, sluice_v1_EventType_TRADE, event.index,
-                     event.record_ns);
+    if (!expiry_sees(x->expiry, event.index, event.record_ns, x->series->type)) {
+        removed_note(&x->split->removed, x->expiry, x->series->type, event.index, event.record_ns);
         return FATE_EXPIRED;
     }
     if (r->amends)
@@ -170,7 +169,7 @@ int split_begin(struct split *p, const struct sorter *s, struct changes *changes
     int e;
 
     sorter_describe(s, &file);
-    assert(p->pieces.rows == 0 && file.facts.type == sluice_v1_EventType_TRADE);
+    assert(p->pieces.rows == 0);
     x.series = &s->series[s->next];
     x.end = &s->series[file.series_end];
     x.order = s->order;

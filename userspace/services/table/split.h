@@ -1,5 +1,6 @@
 /*
- * split.h - divides the rows of a sorter's next file of trades into its pieces (data_file.h).
+ * split.h - divides the rows of a sorter's next file of trades or bars into its pieces
+ * (data_file.h).
  *
  * Thread:  the sorter's owner.
  * Memory:  17 bytes for each row of the file, and a copy of each corrected trade.

@@ -14,6 +14,7 @@
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "cluster/read/sealed.h"
+#include "cluster/wire/peer_frame.h"
 #include "table/crash_mark.h"
 
 #define LOOK_NS  (100 * NS_PER_MS) /* at the cluster, and at a log that grows */
@@ -96,6 +97,7 @@ static bool look_at_cluster(struct table *t, struct writer_moment *moment,
     moment->history = cluster_history(cluster);
     cluster_status(cluster, &status);
     moment->epoch = status.epoch;
+    moment->splits_bars = cluster_writes(cluster, PEER_VERSION_CRASHES);
     writes = lease_begin_step(&t->lease, &t->answer);
     if (now->term != status.term || now->history != moment->history)
         t->answer = (struct lease_answer){ .term = status.term };

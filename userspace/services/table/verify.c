@@ -215,7 +215,8 @@ static int compare_changes(struct verification *v)
                                      &v->files,
                                      &v->follower.expiry,
                                      log->history(log->arg),
-                                     v->progress.at.index };
+                                     v->progress.at.index,
+                                     .splits_bars = true };
     struct day_ranges open = v->progress.unsettled;
     int e = 0;
 
@@ -224,9 +225,13 @@ static int compare_changes(struct verification *v)
             amend_note_days(&open, &v->files, f);
     }
     for (const struct data_file *f = v->files.at; e >= 0 && f < v->files.at + v->files.n; f++) {
-        e = f->is_split && !day_ranges_have(&open, f->day) ? amend_is_due(&c, f) : 0;
+        const bool has_bars = f->type == sluice_v1_EventType_BAR;
+        const bool has_changes = has_bars ? v->progress.splits_bars : f->is_split;
+
+        e = has_changes && !day_ranges_have(&open, f->day) ? amend_is_due(&c, f) : 0;
         if (e > 0)
-            differs(v, f, "%s has other cancels and corrections than the log", data_file_name(f));
+            differs(v, f, "%s has other %s than the log", data_file_name(f),
+                    has_bars ? "revisions" : "cancels and corrections");
     }
     return e < 0 ? e : 0;
 }

@@ -128,6 +128,7 @@ static int load(struct writer *w)
         writer_unload(w);
         return e;
     }
+    writer_unsettle_bars(w);
     w->is_loaded = true;
     w->is_requested = is_requested;
     w->part[PART_PLAN].due_ns = 0;
@@ -143,6 +144,8 @@ static int get_ready(struct writer *w)
     const struct schemas *schemas = schemas_now();
     int e;
 
+    if (w->is_loaded && w->moment.splits_bars && !w->context.amend.splits_bars)
+        writer_unload(w); /* the upgrade has just been finished */
     if (w->is_loaded && (schemas == w->context.schemas || w->job == JOB_REPLACE))
         return 0;
     w->context.schemas = schemas;

@@ -30,6 +30,7 @@ struct writer_moment {
     bool had_table;   /* the node has seen a table at this place, perhaps before a restart */
     struct table_shape shape;  /* for a table that is made now */
     const struct holes *holes; /* the lost packs that the node knows of; may be NULL */
+    bool splits_bars;          /* every member of the cluster reads such files */
 };
 
 struct writer_figures {

@@ -75,7 +75,7 @@ int writer_take_state(struct writer *w)
 struct turnover {
     uint64_t events, rows, amendments, digest;
     bool has_stale;
-    struct day_ranges days; /* whose trades they may change */
+    struct day_ranges days; /* whose events they may change */
 };
 
 static void count_file(struct turnover *t, const struct data_files *all, const struct data_file *f)
@@ -85,7 +85,7 @@ static void count_file(struct turnover *t, const struct data_files *all, const s
     t->amendments += f->amendments;
     t->digest = (t->digest + f->digest) % DATA_DIGEST_END;
     t->has_stale |= f->is_stale;
-    if (f->is_split)
+    if (f->is_split || f->type == sluice_v1_EventType_BAR)
         amend_note_days(&t->days, all, f);
 }
 
@@ -94,8 +94,11 @@ static int count_coming(struct writer *w, const struct scan *s, struct turnover 
     struct data_files coming = { 0 };
     const int e = s != NULL ? data_files_list(&coming, s->written, s->written_n, &w->call) : 0;
 
-    for (size_t i = 0; i < coming.n; i++)
+    for (size_t i = 0; i < coming.n; i++) {
         count_file(ret, &w->files, &coming.at[i]);
+        if (coming.at[i].type == sluice_v1_EventType_BAR) /* it may revise another new file */
+            amend_note_days(&ret->days, &coming, &coming.at[i]);
+    }
     data_files_fini(&coming);
     return e;
 }
@@ -131,6 +134,26 @@ static void unsettle(struct writer *w, struct progress *p, const struct day_rang
     p->settled = min(p->settled, p->at.index);
     day_ranges_join(&p->unsettled, days);
     day_ranges_join(&w->unsettled, days);
+}
+
+void writer_unsettle_bars(struct writer *w)
+{
+    struct progress *p = &w->progress;
+    struct day_ranges days = { 0 };
+    uint64_t first = UINT64_MAX;
+
+    w->context.amend.splits_bars = w->moment.splits_bars || p->splits_bars;
+    if (p->splits_bars || !w->moment.splits_bars)
+        return;
+    for (const struct data_file *f = w->files.at; f < w->files.at + w->files.n; f++) {
+        if (f->type == sluice_v1_EventType_BAR) {
+            day_ranges_add(&days, f->day, f->day);
+            first = min(first, f->first);
+        }
+    }
+    p->splits_bars = days.n == 0;
+    unsettle(w, p, &days);
+    p->settled = min(p->settled, first - 1);
 }
 
 /* All files of a fresh table were written with the same schemas, so none is stale. */
@@ -305,6 +328,7 @@ static int finish_job(struct writer *w)
     if (w->job == JOB_AMEND) {
         p.unsettled = w->unsettled;
         p.settled = w->amend_has_failed ? p.settled : w->job_at.index;
+        p.splits_bars |= w->context.amend.splits_bars && !w->amend_has_failed;
     }
     p.writer_epoch = w->epoch;
     e = keep_lost_rows(w) ?: writer_commit(w, &w->rewrite, &p, is_replaced);
@@ -330,7 +354,7 @@ int writer_begin_amending(struct writer *w)
     w->unsettled.n = 0;
     w->has_amended = true;
     w->amend_has_failed = false;
-    if (amend_check_begin(&w->check, &w->files, &w->progress.unsettled) < 0)
+    if (amend_check_begin(&w->check, &w->files, &w->progress) < 0)
         return FAIL(w, -ENOMEM, "there is no memory for the table's files");
     return 1;
 }

@@ -76,6 +76,8 @@ static inline uint64_t min(uint64_t a, uint64_t b) { return a < b ? a : b; }
 uint64_t writer_keep_ms(const struct writer *w);
 size_t writer_job_bytes(const struct writer *w);
 
+/* After a load: has all files of bars checked if they may be from release 0.9. */
+void writer_unsettle_bars(struct writer *w);
 /* Forgets all work that is not committed. */
 void writer_unload(struct writer *w);
 void writer_begin_append(struct writer *w);

@@ -295,8 +295,8 @@ static int rows_judge(struct send_events *e, const struct row *earlier, const st
                           "bar",
                           (uintmax_t)row->line, fact, plan_map_put(option, open->name, "open"));
     if ((e->notices_said & CSV_NOTICE_SHARED_SYMBOL) == 0)
-        send_error(0, "%s: line %ju: warning: %s, and queries for bars take only the last one",
-                   e->name, (uintmax_t)row->line, fact);
+        send_error(0, "%s: line %ju: warning: %s, and queries take only the last one", e->name,
+                   (uintmax_t)row->line, fact);
     e->notices_said |= CSV_NOTICE_SHARED_SYMBOL;
     return 0;
 }

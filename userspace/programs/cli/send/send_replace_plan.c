@@ -118,7 +118,7 @@ static void room_warn(const struct send_run *r, unsigned used)
                "withdraw list` marks as removed, but shows its events in backups and the bucket");
     if (has_only_bars) {
         send_error(0, "revised bars without ids of their own need no withdrawal, because queries "
-                      "for bars take the last revision. Send them with:");
+                      "take the last revision. Send them with:");
         send_load_print_plain(r->load);
     }
 }

@@ -122,9 +122,9 @@ static void set_word(struct word *w, const char *text)
     memcpy(w->text, text, w->bytes);
 }
 
-void event_batch_rename_trades(struct event_batch *b, const char *name)
+void event_batch_rename_type(struct event_batch *b, uint8_t type, const char *name)
 {
-    set_word(&b->word[EVENT_COLUMN_TYPE][sluice_v1_EventType_TRADE], name);
+    set_word(&b->word[EVENT_COLUMN_TYPE][type], name);
 }
 
 static void prepare_member(struct event_batch *b, const struct step *s)

@@ -32,8 +32,8 @@ int event_batch_open(struct event_batch **ret, const struct column_schema *schem
 /* b may be NULL. */
 void event_batch_close(struct event_batch *b);
 
-/* From now on, trades have this name, of at most 15 bytes, in the column `type`. */
-void event_batch_rename_trades(struct event_batch *b, const char *name);
+/* From now on, events of the type have this name, of at most 15 bytes, in the column `type`. */
+void event_batch_rename_type(struct event_batch *b, uint8_t type, const char *name);
 
 /* Says that the user has named the columns. `body` then has every body, and `schema_error` is also
  * filled for the types that have no column. */
