@@ -129,7 +129,7 @@ def connect(cluster: Cluster, server: Address) -> HttpConnection:
 
 def on_kept(kept: HttpConnection, exchange: Callable[[HttpConnection], Response]) -> Response | None:
     """Returns None if a new connection may do better. A dead machine is noticed about as soon as by a connect."""
-    limit_retransmission(kept.socket, CONNECT_LIMITS_S[1])
+    limit_retransmission(kept.socket, CONNECT_LIMITS_S[0])
     try:
         response = exchange(kept)
     except OSError as e:
