@@ -255,7 +255,7 @@ http:
   # A request with a longer body is refused. The limit also holds after decompression.
   # Allowed: 4KiB to 16MiB.
   body_bytes_max: 1MiB
-  # How many connections can query or subscribe over HTTP. Health checks, metrics and the web
+  # How many queries and subscriptions can run over HTTP. Health checks, metrics and the web
   # page have 32 more. 0: HTTP only ingests events. Allowed: 0 to 4096.
   readers_max: 64
   cors:

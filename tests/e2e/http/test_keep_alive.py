@@ -112,7 +112,7 @@ def secure():
     with open(identities, "w", encoding="utf-8") as f:
         f.write("grafana:\n  token: %s\n  role: reader\nfloor:\n  token: %s\n  role: producer\n" % (READER, PRODUCER))
     os.chmod(identities, 0o600)
-    with Server("secure") as node:
+    with Server("secure", io_engine="epoll") as node:  # the others have io_uring, if the kernel allows it
         node.load()
         node.cli("cert", "create-ca", "--dir", PKI)
         node.cli("cert", "create-node", "--dir", PKI, "--id", "1", "--host", "127.0.0.1")

@@ -276,7 +276,7 @@ const struct config_key config_keys[] = {
     { "http.body_bytes_max", TYPE_SIZE, AT(http.body_bytes_max), 4 * KiB, 16 * MiB, "1MiB",
       "A request with a longer body is refused. The limit also holds after decompression." },
     { "http.readers_max", TYPE_NUMBER, AT(http.readers_max), 0, 4096, "64",
-      "How many connections can query or subscribe over HTTP. Health checks, metrics and the web "
+      "How many queries and subscriptions can run over HTTP. Health checks, metrics and the web "
       "page have 32 more. 0: HTTP only ingests events." },
     { "http.cors.origins", TYPE_TEXTS, AT(http.cors.origins), NONE, "[]",
       "Origins of web pages that may use this node from a browser, like "

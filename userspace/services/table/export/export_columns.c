@@ -156,7 +156,7 @@ static unsigned nearest(const struct rows_columns *all, const char *name, uint32
     unsigned best = 0;
 
     *ret_distance = UINT32_MAX;
-    for (unsigned i = 0; i < all->n && *ret_distance > 0; i++) {
+    for (unsigned i = 0; i < all->n && *ret_distance != 0; i++) {
         const char *known = plain_name(b, all->name[i]);
         uint32_t distance = name_distance(wanted, known);
 
