@@ -356,3 +356,55 @@ def test_random_histories(seed, piece, monkeypatch):
                      for word in ("--bars" if name == "length" else "--" + name, value) if word != "true"]
             words += ["--dir", node.data, "--config", node.config] * (number % 2)
             expect_rows(node.cli("query", "--format", "csv", *words).stdout.decode(), wanted, words)
+
+
+def pump(node, events, step):
+    with Stream(node.port, hello=False) as s:
+        s.send(client_frame(1, wire.Hello(protocol=1, history=True).SerializeToString()))
+        s.next()
+        for at in range(0, len(events), step):
+            batch = events[at:at + step]
+            wait_until(lambda: s.batch(batch).refused == 0, "a batch is stored")
+
+
+@pytest.mark.parametrize("top, scales", [(2**53, [3]), (2**59 - 1, [0]), (2**63 - 1, [0, 18]), (10**9, range(19))])
+def test_sums_are_exact_near_64_bits_and_with_mixed_scales(top, scales):
+    r, ticks, events = random.Random(top), [], []
+    for number in range(2400):
+        bid, ask, size = (r.choice([top, r.randrange(1, top)]) for _ in range(3))
+        bid, scale, size_scale = r.choice([bid, -bid, 0]), r.choice(scales), r.choice(scales)
+        t = Tick(clock(NEW_YORK, DATES[0], 10) + r.randrange(100) * S, "AAAB"[number // 2 % 4], "a",
+                 Fraction(bid, 10**scale), Fraction(size, 10**size_scale),
+                 Fraction(ask, 10**scale) if number % 2 else None, sequence=r.randrange(3), place=(number,))
+        detail = ({"type": ev.QUOTE, "quote": ev.Quote(bid_price=bid, ask_price=ask, price_scale=scale,
+                                                       sequence=t.sequence)} if number % 2 else
+                  {"type": ev.TRADE, "trade": ev.Trade(price=bid, price_scale=scale, size=size, size_scale=size_scale,
+                                                       sequence=t.sequence)})
+        ticks.append(t)
+        events.append(ev.Event(source="a", id=b"%d" % number, symbol=t.symbol, timestamp_ns=t.ns,
+                               **detail).SerializeToString())
+    with market("limits-%d" % top) as node:
+        pump(node, events, 200)
+        for more in [{"vwap": "true"}] + [{"price": price} for price in ("bid", "ask", "mid", "spread")]:
+            q = Question({"length": "1m", **more})
+            expect_rows(get(node, **parameters(q))[1],
+                        [(*row[:2], *(round(cell, 18) for cell in row[2:])) for row in q.answer(ticks)], more)
+
+
+def test_many_symbols_in_several_surveys_and_pieces(monkeypatch):
+    """each segment has only some of the symbols, and a watch list leaves out its symbols' neighbours"""
+    monkeypatch.setenv("SLUICE_BARS_PIECE", "300")
+    r = random.Random(1)
+    ticks = [Tick(clock(NEW_YORK, DATES[0], 10) + number * S // 10, "S%d" % r.randrange(number // 3 + 1), "a",
+                  Fraction(1 + number), Fraction(1), ask=r.choice([None, None, Fraction(9000)]), place=(number,))
+             for number in range(3000)]
+    symbols = sorted({t.symbol for t in ticks})
+    watched = set(symbols[::2])
+    with market("symbols", log__pack_padded_after_s=3600) as node:
+        pump(node, [event_of(t, t.place[0]) for t in ticks], 4)
+        wait_until(lambda: len(glob.glob(node.data + "/log/*.idx")) >= 2, "segments have indexes")
+        for options in {"length": "1m"}, {"length": "10s"}, {"length": "1m", "price": "bid"}:
+            wanted = Question(options).answer(ticks)
+            expect_rows(get(node, **options)[1], wanted, options)
+            expect_rows(get(node, **options, symbols=",".join(watched))[1],
+                        [row for row in wanted if row[1] in watched], options)

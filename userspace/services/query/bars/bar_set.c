@@ -20,14 +20,6 @@
 #define ROOM_MIN    256u
 #define ROOM_GROWTH 32u /* pages cost nothing until they are used, but growing copies the bars */
 
-/* The bars of one symbol. Each of the three is a number + 1, or 0. */
-struct bar_series {
-    uint64_t latest_ns;
-    uint32_t latest, before, after;
-    uint32_t rising, lates; /* how many were made as the latest, and how many not */
-    uint32_t place;         /* in bar_set_end(): the next one in the order */
-};
-
 struct bar_key {
     uint64_t time_ns;
     uint32_t symbol, bar;
@@ -68,7 +60,7 @@ static uint32_t bars_max(const struct bar_set *s) { return s->bars_max ?: QUERY_
 static int grow_bars(struct bar_set *s)
 {
     const uint32_t room = MIN(MAX(ROOM_GROWTH * s->room, ROOM_MIN), bars_max(s));
-    struct bar *at = realloc(s->at, room * sizeof *at);
+    struct bar *at = alloc_larger(s->at, s->n * sizeof *at, room * sizeof *at);
 
     if (at == NULL)
         return -ENOMEM;
@@ -434,13 +426,17 @@ static int by_name(const void *a, const void *b, void *names)
 static int place_series(struct bar_set *s, const struct names *symbols)
 {
     uint32_t *sorted = malloc((s->symbols + 1) * sizeof *sorted);
+    bool is_sorted = true;
 
     assert(s->symbols <= symbols->n);
     if (sorted == NULL)
         return -ENOMEM;
-    for (uint32_t i = 0; i < s->symbols; i++)
+    for (uint32_t i = 0; i < s->symbols; i++) {
         sorted[i] = i;
-    qsort_r(sorted, s->symbols, sizeof *sorted, by_name, symbols->at);
+        is_sorted = is_sorted && (i == 0 || by_name(&sorted[i - 1], &sorted[i], symbols->at) < 0);
+    }
+    if (!is_sorted)
+        qsort_r(sorted, s->symbols, sizeof *sorted, by_name, symbols->at);
     s->ordered = 0;
     for (uint32_t i = 0; i < s->symbols; i++) {
         struct bar_series *series = &s->series[sorted[i]];

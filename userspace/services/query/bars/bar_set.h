@@ -53,7 +53,14 @@ static_assert(sizeof(struct bar) == 192, "three cache lines");
 /* With the bar's turnover, and what finds and orders it. */
 #define BAR_SET_BYTES (sizeof(struct bar) + sizeof(struct turnover) + 24)
 
-struct bar_series;
+/* The bars of one symbol. Each of the three is a number + 1, or 0. */
+struct bar_series {
+    uint64_t latest_ns;
+    uint32_t latest, before, after;
+    uint32_t rising, lates; /* how many were made as the latest, and how many not */
+    uint32_t place;         /* in bar_set_end(): the next one in the order */
+};
+
 struct bar_key;
 struct bar_waiting;
 
@@ -93,6 +100,15 @@ void bar_set_clear(struct bar_set *s);
  * symbol do not fall. */
 int bar_set_get(struct bar_set *s, uint32_t symbol, uint64_t time_ns, bool is_before,
                 struct bar **ret);
+
+/* Fetches the latest bar of a symbol into the cache. `symbol` may be any number. */
+static inline void bar_set_prefetch(const struct bar_set *s, uint32_t symbol)
+{
+    const uint32_t latest = symbol < s->symbols ? s->series[symbol].latest : 0;
+
+    for (size_t at = 0; latest > 0 && at < sizeof *s->at; at += 64)
+        __builtin_prefetch((const char *)&s->at[latest - 1] + at, 1);
+}
 
 static inline struct turnover *bar_turnover(const struct bar_set *s, const struct bar *b)
 {

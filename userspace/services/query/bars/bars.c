@@ -313,8 +313,7 @@ static int attempt(struct bars *a)
 
     making_clear(m);
     m->result->events = 0;
-    pieces_narrow(&a->pieces, whole(a));
-    return e ?: make(m) ?: check_days(m);
+    return e ?: pieces_narrow(&a->pieces, whole(a)) ?: make(m) ?: check_days(m);
 }
 
 /* Makes the bars of the current piece, which becomes smaller if it has too many. */
@@ -366,6 +365,8 @@ static int look_ahead(struct bars *a)
     bool has_first = true;
     int e = may_cut || limit > 0 || periods_are_days(&m->periods) ? rehearse(a, &g) : 0;
 
+    if (p->survey.is_harmless && !may_cut)
+        return e;
     while (e == 0 && !pieces_is_last(p) && !giving_is_at_limit(&g)) {
         e = pieces_next(p, whole(a), m->set.ordered);
         if (e == 0 && (checks_cuts || pieces_needs_check(p, m))) {

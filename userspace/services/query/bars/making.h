@@ -184,13 +184,12 @@ void making_clear(struct making *m);
 
 /* Returns the number of a source or venue, which has its facts from then on, or -ENOMEM. */
 int64_t making_name(struct making *m, uint32_t *hint, const void *text, size_t bytes);
-/* Finds a symbol's number. */
-static inline int making_symbol(struct making *m, const void *text, size_t bytes, uint32_t *ret)
+/* Finds a symbol's number. *number begins as a hint, which may be any number. */
+static inline int making_symbol(struct making *m, const void *text, size_t bytes, uint32_t *number)
 {
-    const int64_t number = names_get(&m->symbols, 0, text, bytes);
+    const int64_t found = names_get_hinted(&m->symbols, number, 0, text, bytes);
 
-    *ret = (uint32_t)number;
-    return number < 0 ? -ENOMEM : number < 2 * QUERY_GROUPS_MAX ? 0 : -E2BIG;
+    return found < 0 ? -ENOMEM : found < 2 * QUERY_GROUPS_MAX ? 0 : -E2BIG;
 }
 /* Gives the detail the numbers of these names. */
 int making_names(struct making *m, const void *source, size_t source_bytes, const void *symbol,

@@ -71,9 +71,9 @@ const struct index_bar *patch_apply(struct patch_cursor *c, const struct index_b
 static int mark(struct patching *p, const void *name, size_t bytes, uint64_t ns)
 {
     struct bar *marked;
-    uint32_t symbol;
-    const int e = making_symbol(p->making, name, bytes, &symbol)
-                      ?: bar_set_get(&p->set, symbol, ns - ns % INDEX_MINUTE_NS, false, &marked);
+    uint32_t *const symbol = &p->making->symbol_hint;
+    const int e = making_symbol(p->making, name, bytes, symbol)
+                      ?: bar_set_get(&p->set, *symbol, ns - ns % INDEX_MINUTE_NS, false, &marked);
 
     return p->set.n > PATCH_MINUTES_MAX ? -E2BIG : e;
 }

@@ -14,9 +14,11 @@
 #define BARS_LARGE   524288u /* of a piece, if the answer has PIECES_USUAL of those */
 #define PIECES_USUAL 8u
 #define BARS_CHECKED                                                                               \
-    1250000u                /* by the estimate: a shorter answer is refused before its first bar */
-#define SYMBOLS_GUESS 2048u /* of a query that names none */
-#define WANTED_GROWTH 4u
+    1250000u                 /* by the estimate: a shorter answer is refused before its first bar */
+#define SYMBOLS_GUESS  2048u /* of a query that names none */
+#define GUESS_SLACK    16u /* a query that names none may have so many times the bars of the guess */
+#define SURVEY_SYMBOLS 65536u
+#define WANTED_GROWTH  4u
 
 void pieces_fini(struct pieces *p)
 {
@@ -138,7 +140,7 @@ static void choose_symbols(struct pieces *p, const struct making *m, uint32_t fi
 static int survey(struct pieces *p, struct making *m, const struct query_name *after)
 {
     const int e =
-        survey_make(&p->survey, m, after, MIN(size_for_tests() ?: UINT32_MAX, WATCH_LIST_MAX));
+        survey_make(&p->survey, m, after, MIN(size_for_tests() ?: UINT32_MAX, SURVEY_SYMBOLS));
 
     if (e != 0)
         return e;
@@ -160,8 +162,12 @@ static int begin_with_survey(struct pieces *p, struct making *m)
     return 0;
 }
 
+struct guess {
+    uint64_t events, bars;
+};
+
 /* Guesses the number of bars from the parts' times and sizes, without opening any. */
-static int guess(struct making *m, void *ret_bars)
+static int guess(struct making *m, void *ret)
 {
     const struct query *q = &m->query;
     uint64_t events = 0, first_ns = UINT64_MAX, last_ns = 0;
@@ -177,23 +183,27 @@ static int guess(struct making *m, void *ret_bars)
     }
     const uint64_t periods = (last_ns - MIN(first_ns, last_ns)) / length_ns(m) + 2;
 
-    *(uint64_t *)ret_bars = MIN(events, periods * (q->symbols ?: SYMBOLS_GUESS));
+    *(struct guess *)ret =
+        (struct guess){ events, MIN(events, periods * (q->symbols ?: SYMBOLS_GUESS)) };
     return 0;
 }
 
 /* A short answer needs no survey. If it turns out to be longer, little work is lost. */
 int pieces_begin(struct pieces *p, struct making *m)
 {
-    uint64_t bars = 0;
-    const int e = making_run(m, &m->query, guess, &bars);
+    const bool has_limit = m->request->limit > 0;
+    struct guess g = { 0 };
+    const int e = making_run(m, &m->query, guess, &g);
 
     if (e != 0)
         return e;
-    if (bars > (m->request->limit > 0  ? size_for_tests() ?: BARS_FEW
-                : m->query.symbols > 0 ? BARS_USUAL
-                                       : BARS_FEW))
+    if (g.bars > (has_limit              ? size_for_tests() ?: BARS_FEW
+                  : m->query.symbols > 0 ? BARS_USUAL
+                                         : BARS_FEW))
         return begin_with_survey(p, m);
-    reserve(p, bars);
+    reserve(p, has_limit || m->query.symbols > 0
+                   ? g.bars
+                   : MIN(MIN(GUESS_SLACK * g.bars, g.events), BARS_USUAL));
     p->piece.bars_max = p->bars_max;
     return 0;
 }
@@ -294,21 +304,28 @@ static void narrow_time(const struct piece *piece, struct making *m)
     m->query.to_ns = MIN(m->query.to_ns, to_ns);
 }
 
-void pieces_narrow(struct pieces *p, struct making *m)
+int pieces_narrow(struct pieces *p, struct making *m)
 {
     const struct piece *piece = &p->piece;
 
     m->set.bars_max = piece->bars_max;
     m->set.window_from_ns = piece->from_ns;
     m->set.window_to_ns = piece->to_ns;
+    for (uint32_t i = 0; i < piece->n; i++) { /* a scan then finds its symbols in rising order */
+        const char *name = p->survey.symbols.at[piece->first + i].text;
+
+        if (names_get(&m->symbols, 0, name, strlen(name)) < 0)
+            return -ENOMEM;
+    }
     if (pieces_is_whole(p))
-        return;
+        return 0;
     if (piece->n == 0) { /* the last symbols have expired since the survey before */
         m->query.to_ns = 0;
-        return;
+        return 0;
     }
     p->symbols = (struct watch_list){ .at = p->survey.symbols.at + piece->first, .n = piece->n };
     query_watch(&m->query, &p->symbols);
     if (piece_is_window(piece))
         narrow_time(piece, m);
+    return 0;
 }

@@ -59,7 +59,7 @@ static inline bool piece_is_window(const struct piece *p)
  * add a warning to m->result, or if an answer that is not very long may be refused there. */
 bool pieces_needs_check(const struct pieces *p, const struct making *m);
 
-/* Narrows m->query to the current piece, and tells m->set about it. */
-void pieces_narrow(struct pieces *p, struct making *m);
+/* Narrows m->query to the current piece, and tells m->set and m->symbols about it. */
+int pieces_narrow(struct pieces *p, struct making *m);
 
 #endif

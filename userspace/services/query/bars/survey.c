@@ -23,14 +23,16 @@ struct surveying {
     struct making *making;
     const struct query_name *after;
     uint32_t symbols_max;
-    struct names names; /* give the numbers of survey->at */
+    struct kind first_kind; /* of all parts */
     /* The current part: */
     const struct opened *part;
     uint64_t from_ns, to_ns;
     struct outlook common; /* what holds for all of its symbols */
     struct kind *kind;
     uint32_t kinds_room;
-    struct index_cache cache;
+    struct index_list counts;
+    uint32_t place;      /* the survey's symbols before it are below the current row */
+    struct survey fresh; /* the part's symbols that the survey lacks */
 };
 
 void outlook_add(struct outlook *sum, const struct outlook *more)
@@ -54,74 +56,59 @@ void survey_fini(struct survey *s)
 
 /* --- the list --------------------------------------------------------------------------------- */
 
-static int by_name(const void *a, const void *b, void *names)
-{
-    const struct name *name = names;
+static int by_name(const void *a, const void *b) { return strcmp(a, b); }
 
-    return memcmp(name[*(const uint32_t *)a].text, name[*(const uint32_t *)b].text,
-                  NAMES_BYTES_MAX);
+static bool make_room(struct survey *s, uint32_t n)
+{
+    return ALLOC_GROW(s->at, s->room, n) && ALLOC_GROW(s->symbols.at, s->symbols.room, n);
 }
 
-/* Sorts the symbols into the survey's list, and drops those that it has no room for. */
-static int list_first(struct surveying *y)
-{
-    const uint32_t all = y->names.n, n = MIN(all, y->symbols_max);
-    uint32_t *order = malloc((all + 1) * sizeof *order);
-    struct survey first = { .symbols = { calloc(n + 1, sizeof *first.symbols.at), n, n + 1 },
-                            .at = malloc((n + 1) * sizeof *first.at),
-                            .room = n + 1,
-                            .has_more = y->survey->has_more || n < all };
-    const int e = order != NULL && first.symbols.at != NULL && first.at != NULL ? 0 : -ENOMEM;
-
-    for (uint32_t i = 0; e == 0 && i < all; i++)
-        order[i] = i;
-    if (e == 0)
-        qsort_r(order, all, sizeof *order, by_name, y->names.at);
-    for (uint32_t i = 0; e == 0 && i < n; i++) {
-        const struct name *name = &y->names.at[order[i]];
-
-        memcpy(first.symbols.at[i].text, name->text, name->bytes);
-        first.at[i] = y->survey->at[order[i]];
-    }
-    free(order);
-    survey_fini(y->survey);
-    *y->survey = first;
-    names_fini(&y->names);
-    return e;
-}
-
-/* Makes room for more symbols. From now on, those behind the list's last one are left out. */
-static int keep_first(struct surveying *y)
+/* A part's rows are sorted like the survey, so one pass over both finds those in common. Returns
+ * NULL if the survey lacks this symbol. */
+static struct surveyed *find_symbol(struct surveying *y, const struct index_symbol *symbol)
 {
     const struct watch_list *list = &y->survey->symbols;
-    int64_t e = list_first(y);
+    int order = 1;
 
-    for (uint32_t i = 0; e >= 0 && i < list->n; i++)
-        e = names_get(&y->names, 0, list->at[i].text, strlen(list->at[i].text));
-    return (int)MIN(e, 0);
+    while (y->place < list->n &&
+           (order = memcmp(list->at[y->place].text, symbol->name, sizeof symbol->name)) < 0)
+        y->place++;
+    return order == 0 ? &y->survey->at[y->place] : NULL;
 }
 
-static bool is_wanted(const struct surveying *y, const struct index_symbol *symbol)
+static struct surveyed *add_symbol(struct survey *s, const struct index_symbol *symbol)
 {
-    const struct watch_list *list = &y->survey->symbols;
-
-    return (y->after == NULL || memcmp(symbol->name, y->after->text, sizeof symbol->name) > 0) &&
-           (!y->survey->has_more ||
-            memcmp(symbol->name, list->at[list->n - 1].text, sizeof symbol->name) <= 0);
+    static_assert(sizeof s->symbols.at->text == sizeof symbol->name + 1, "and a zero");
+    if (!make_room(s, s->symbols.n + 1))
+        return NULL;
+    *(char *)mempcpy(s->symbols.at[s->symbols.n].text, symbol->name, sizeof symbol->name) = '\0';
+    s->at[s->symbols.n] =
+        (struct surveyed){ .outlook = { .bars = SYMBOL_BARS, .from_ns = UINT64_MAX } };
+    return &s->at[s->symbols.n++];
 }
 
-static int find_symbol(struct surveying *y, const struct index_symbol *symbol,
-                       struct surveyed **ret)
+/* Merges the fresh symbols into the survey from the end, and drops those that it has no room for. */
+static int take_fresh(struct surveying *y)
 {
-    struct survey *s = y->survey;
-    const uint32_t known = y->names.n;
-    const int64_t number = names_get(&y->names, 0, symbol->name, symbol->name_bytes);
+    struct survey *s = y->survey, *fresh = &y->fresh;
+    const uint32_t all = s->symbols.n + fresh->symbols.n, n = MIN(all, y->symbols_max);
 
-    if (number < 0 || !ALLOC_GROW(s->at, s->room, y->names.n))
+    if (!make_room(s, n))
         return -ENOMEM;
-    *ret = &s->at[number];
-    if (number == known)
-        **ret = (struct surveyed){ .outlook = { .bars = SYMBOL_BARS, .from_ns = UINT64_MAX } };
+    for (uint32_t to = all; fresh->symbols.n > 0;) {
+        const bool is_old =
+            s->symbols.n > 0 &&
+            by_name(&s->symbols.at[s->symbols.n - 1], &fresh->symbols.at[fresh->symbols.n - 1]) > 0;
+        struct survey *from = is_old ? s : fresh;
+
+        from->symbols.n--;
+        if (--to < n) {
+            s->symbols.at[to] = from->symbols.at[from->symbols.n];
+            s->at[to] = from->at[from->symbols.n];
+        }
+    }
+    s->symbols.n = n;
+    s->has_more |= n < all;
     return 0;
 }
 
@@ -171,6 +158,7 @@ static void take_count(const struct periods *p, struct surveyed *s, const struct
     s->outlook.to_ns = MAX(s->outlook.to_ns, ns + MIN(INDEX_MINUTE_NS, UINT64_MAX - ns));
 }
 
+/* Returns 1 if the survey has no room for this row and the later ones. */
 static int survey_row(void *arg, uint32_t row)
 {
     struct surveying *y = arg;
@@ -180,18 +168,22 @@ static int survey_row(void *arg, uint32_t row)
     struct surveyed *s = NULL;
     struct index_symbol symbol;
     struct index_count count;
-    struct index_list l;
-    int e = y->names.n >= 2 * y->symbols_max ? keep_first(y) : 0;
+    int e = index_get_symbol_next(y->part->index, &y->counts.rows, row, &symbol);
 
-    e = e ?: index_get_symbol_next(y->part->index, &y->cache, row, &symbol);
-    if (e < 0 || !is_wanted(y, &symbol))
+    if (e < 0 || (y->after != NULL && memcmp(symbol.name, y->after->text, sizeof symbol.name) <= 0))
         return e;
-    e = index_counts_open(&l, y->part->index, row);
-    while (e >= 0 && (e = index_counts_next(&l, &count)) == 1 && count.minute <= last) {
+    struct surveyed *const known = find_symbol(y, &symbol);
+
+    if (y->place + y->fresh.symbols.n >= y->symbols_max) {
+        y->survey->has_more = true;
+        return 1;
+    }
+    e = index_list_move(&y->counts, row);
+    while (e >= 0 && (e = index_counts_next(&y->counts, &count)) == 1 && count.minute <= last) {
         if (count.minute < first || !opened_wants(y->part, count.kind))
             continue;
-        if (s == NULL && (e = find_symbol(y, &symbol, &s)) < 0)
-            break;
+        if ((s = s ?: known ?: add_symbol(&y->fresh, &symbol)) == NULL)
+            return -ENOMEM;
         take_count(&y->making->periods, s, &count);
         if (of_trades && count.kind != taken)
             e = take_trades(y, s, &y->kind[count.kind]);
@@ -239,8 +231,28 @@ static int take_kinds(struct surveying *y)
             return may_hide;
         y->kind[i] =
             (struct kind){ (uint32_t)source + 1, kind.currency, is_special, may_hide == 1 };
+        y->first_kind = y->first_kind.source != 0 ? y->first_kind : y->kind[i];
+        y->survey->is_harmless &= !is_special && may_hide == 0 &&
+                                  y->first_kind.source == source + 1 &&
+                                  y->first_kind.currency == kind.currency;
     }
     return index_has_traits(x) ? 0 : take_old_index(y);
+}
+
+static int survey_rows(struct surveying *y)
+{
+    const struct query *q = y->making->run.query;
+    const struct index *x = y->part->index;
+    uint32_t row = 1;
+    int e = index_counts_open(&y->counts, x, INDEX_ALL);
+
+    if (q->symbols > 0)
+        return e ?: query_rows(q, x, survey_row, y);
+    if (e == 0 && y->after != NULL)
+        e = index_seek_symbol(x, y->after->text, &row);
+    for (; e == 0 && row <= x->header.symbols; row++)
+        e = survey_row(y, row);
+    return e;
 }
 
 static int survey_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
@@ -254,7 +266,7 @@ static int survey_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t t
     y->part = o;
     y->from_ns = from_ns;
     y->to_ns = to_ns;
-    y->cache.number = 0;
+    y->place = y->fresh.symbols.n = 0;
     y->common = OUTLOOK_EMPTY;
     y->common.has_stored = type == sluice_v1_EventType_BAR;
     y->common.may_be_refused = making_needs_venues(m);
@@ -262,8 +274,10 @@ static int survey_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t t
         y->common.warnings = 1u << BARS_UTC_DAYS;
         y->common.may_be_refused = true;
     }
-    return (type == sluice_v1_EventType_TRADE ? take_kinds(y) : 0)
-               ?: making_rows(m, o, survey_row, y);
+    const int e = (type == sluice_v1_EventType_TRADE ? take_kinds(y) : 0) ?: survey_rows(y);
+
+    y->survey->is_harmless &= !y->common.has_stored && !y->common.may_be_refused;
+    return e < 0 ? e : take_fresh(y);
 }
 
 /* If the run begins again, some bars count twice, which an estimate can bear. */
@@ -276,11 +290,16 @@ int survey_make(struct survey *s, struct making *m, const struct query_name *aft
                 uint32_t symbols_max)
 {
     struct surveying y = { .survey = s, .making = m, .after = after, .symbols_max = symbols_max };
-    struct query q = m->query;
+    struct query q;
     int e = 0;
 
     assert(symbols_max > 0);
-    survey_fini(s);
+    if (!query_has_watch_list(&m->query))
+        qsort(m->query.symbol, m->query.symbols, sizeof *m->query.symbol, by_name);
+    q = m->query;
+    s->symbols.n = 0;
+    s->has_more = false;
+    s->is_harmless = true;
     for (uint32_t i = 0; i < m->facts_n; i++)
         m->facts[i].is_surveyed = false;
     q.match = NULL;
@@ -291,8 +310,7 @@ int survey_make(struct survey *s, struct making *m, const struct query_name *aft
     q.hole = m->query.hole;
     if (e == 0 && making_takes_stored(m) && making_may_have_bars(m->parts, &q))
         e = making_run(m, &q, survey_all, &y);
-    e = e ?: list_first(&y);
-    names_fini(&y.names);
+    survey_fini(&y.fresh);
     free(y.kind);
     return e;
 }

@@ -3,7 +3,7 @@
  * bars may be refused or need a warning (docs/design/bars.md#pieces).
  *
  * Thread:  that of the query.
- * Memory:  130 bytes for each listed symbol, and four times as much during a survey.
+ * Memory:  140 bytes for each listed symbol, and twice as much during a survey.
  * Errors:  as a step of making.h.
  */
 #ifndef SLUICE_STORE_BARS_SURVEY_H
@@ -36,6 +36,9 @@ struct survey {
     } * at;
     uint32_t room;
     bool has_more; /* later symbols were left out */
+    /* The kinds of all parts show that no symbol can cause a warning or a refusal, also none that
+     * was left out. */
+    bool is_harmless;
 };
 
 void survey_fini(struct survey *s);

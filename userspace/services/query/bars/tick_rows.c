@@ -7,6 +7,7 @@
 
 #define TRADE_TEXTS (TRADE_BIT(venue) | TRADE_BIT(conditions) | TRADE_BIT(currency))
 #define QUOTE_TEXTS (QUOTE_BIT(bid_venue) | QUOTE_BIT(ask_venue) | QUOTE_BIT(currency))
+#define SUMS_AHEAD  64u /* whose names and bars are fetched into the cache together */
 
 struct merging {
     struct adding *adding;
@@ -49,13 +50,14 @@ static int read_detail(const struct merging *g, const struct scan_row *row, stru
     return (int)MIN(number, 0);
 }
 
-static inline int use_symbol(struct merging *g, uint16_t symbol)
+static inline int use_symbol(struct merging *g, uint16_t symbol, uint32_t hint)
 {
     const struct stripe_symbol *name = &g->scan->stripe->symbol[symbol];
 
     if (symbol == g->stripe_symbol)
         return 0;
     g->stripe_symbol = symbol;
+    g->detail.symbol = hint;
     return making_symbol(g->making, name->text, name->bytes, &g->detail.symbol);
 }
 
@@ -95,7 +97,7 @@ static int add_rows(struct merging *g, const struct tick_sum *s)
             e = add_event(g, row);
             continue;
         }
-        e = use_symbol(g, row->symbol) ?: read_detail(g, row, &d);
+        e = use_symbol(g, row->symbol, UINT32_MAX) ?: read_detail(g, row, &d);
         d.symbol = g->detail.symbol;
         e = e ?: ticks_take_detail(g->adding, &d, row->time_ns);
     }
@@ -133,12 +135,12 @@ static inline int add_to_bar(const struct merging *g, const struct tick_sum *s, 
                             .source = g->detail.source, .venue = g->venue });
 }
 
-static inline int add_sum(struct merging *g, const struct tick_sum *s)
+static inline int add_sum(struct merging *g, const struct tick_sum *s, uint32_t hint)
 {
     struct making *m = g->making;
     const struct detail *d = &g->detail;
     struct bar *b;
-    int e = use_symbol(g, s->symbol);
+    int e = use_symbol(g, s->symbol, hint);
 
     if (e == 0 && s->has_new_texts)
         e = use_texts(g, &g->scan->row[s->first]);
@@ -157,16 +159,34 @@ static inline int add_sum(struct merging *g, const struct tick_sum *s)
     return add_to_bar(g, s, b);
 }
 
+static int add_sums(struct merging *g, const struct tick_sum *sum, size_t n)
+{
+    const struct making *m = g->making;
+    uint32_t hint[SUMS_AHEAD];
+    int e = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        hint[i] = names_hint(&m->symbols, sum[i].symbol_hash);
+        if (hint[i] < m->symbols.n)
+            __builtin_prefetch(m->symbols.at[hint[i]].text);
+    }
+    for (size_t i = 0; i < n; i++)
+        bar_set_prefetch(&m->set, hint[i]);
+    for (size_t i = 0; e == 0 && i < n; i++)
+        e = sum[i].ticks > 0 ? add_sum(g, &sum[i], hint[i]) : add_rows(g, &sum[i]);
+    return e;
+}
+
 static int add_scan(void *arg, struct scan *s)
 {
-    const struct tick_sum *sum = (const struct tick_sum *)s->made.data;
+    const size_t n = s->made.bytes / sizeof(struct tick_sum);
     struct merging *g = arg;
     int e = 0;
 
     g->scan = s;
     g->stripe_symbol = UINT32_MAX;
-    for (size_t i = 0; e == 0 && i < s->made.bytes / sizeof *sum; i++)
-        e = sum[i].ticks > 0 ? add_sum(g, &sum[i]) : add_rows(g, &sum[i]);
+    for (size_t i = 0; e == 0 && i < n; i += SUMS_AHEAD)
+        e = add_sums(g, (const struct tick_sum *)s->made.data + i, MIN(n - i, SUMS_AHEAD));
     return e;
 }
 
@@ -205,6 +225,7 @@ int tick_rows_add(struct adding *a, struct making *m, const struct part_list *st
                                  .to_ns = to_ns,
                                  .fields = EVENT_TOP_BIT(sluice_v1_Event_source_tag) | fields_of(m),
                                  .order = SCAN_BY_SYMBOL,
+                                 .takes_range = !m->names_symbols,
                                  .keeps_unmatched = m->changes.n > 0 ? ROW_HAS_TRADE_ID : 0,
                                  .needs_places = m->changes.n > 0,
                                  .then = tick_sums_make,

@@ -190,7 +190,9 @@ INLINE struct tick_sum *sum_chunk(struct chunk *c, const struct scan_row **at,
 {
     const struct scan_row *const rows = c->scan->row, *const end = rows + c->scan->rows;
     const struct scan_row *row = *at, *summed = NULL;
+    const struct stripe_symbol *const name = c->scan->stripe->symbol;
     const struct tick_sum *const first = to;
+    uint32_t hash = 0;
 
     for (const uint8_t chunk = row->chunk; row < end && row->chunk == chunk;) {
         struct tick t = { 0 };
@@ -208,6 +210,9 @@ INLINE struct tick_sum *sum_chunk(struct chunk *c, const struct scan_row **at,
             continue;
         }
         periods_move(&c->rules->periods, c->rules->calendar, &c->cursor, row->time_ns, &c->period);
+        if (summed == NULL || summed->symbol != row->symbol)
+            hash = names_hash(0, name[row->symbol].text, name[row->symbol].bytes);
+        to->symbol_hash = hash;
         to->first = number;
         to->symbol = row->symbol;
         to->row_flags = row->flags;

@@ -29,8 +29,9 @@ struct tick_sum {
     int64_t open, high, low, close; /* in halves of 10^-price_scale, as a quote's middle needs */
     uint64_t volume;                /* in 10^-size_scale */
     uint64_t open_ns, open_sequence, close_ns, close_sequence;
-    uint16_t first, end; /* in scan->row */
-    uint16_t ticks;      /* 0: the rows are not summed up, and have to be added one by one */
+    uint32_t symbol_hash; /* of names.h */
+    uint16_t first, end;  /* in scan->row */
+    uint16_t ticks;       /* 0: the rows are not summed up, and have to be added one by one */
     uint16_t symbol;
     uint8_t price_scale, size_scale, row_flags;
     bool has_new_texts; /* they may differ from those of the last sum with ticks */

@@ -34,6 +34,7 @@ struct adding {
     struct unpacked *patch;  /* for the minutes of that part, or NULL */
     bool has_traits;         /* that part's index has them, and `kinds` is open */
     struct row_kinds kinds;
+    struct index_list bars;
     uint64_t first_ns, last_ns; /* of the trades that the current row's minutes have added */
     uint64_t rechecked;         /* events */
     bool has_contested;         /* the first pass is over */
@@ -285,9 +286,8 @@ static int add_row(void *arg, uint32_t row)
     struct index_symbol name;
     const struct index_bar *bar;
     struct patch_cursor patch;
-    struct index_list l;
-    uint32_t symbol = 0;
-    int e = index_get_symbol(x, row, &name)
+    uint32_t symbol = UINT32_MAX;
+    int e = index_get_symbol_next(x, &a->bars.rows, row, &name)
                 ?: making_symbol(a->making, name.name, name.name_bytes, &symbol);
 
     if (e < 0)
@@ -296,8 +296,8 @@ static int add_row(void *arg, uint32_t row)
     e = a->has_traits ? row_kinds_read(&a->kinds, row) : 0;
     a->first_ns = UINT64_MAX;
     a->last_ns = 0;
-    e = e ?: index_bars_open(&l, x, row);
-    while (e == 0 && (e = index_bars_next(&l, &bar)) == 1 && bar->first_ns < a->to_ns)
+    e = e ?: index_list_move(&a->bars, row);
+    while (e == 0 && (e = index_bars_next(&a->bars, &bar)) == 1 && bar->first_ns < a->to_ns)
         e = bar->first_ns >= a->from_ns ? add_minute(a, symbol, patch_apply(&patch, bar)) : 0;
     if (e >= 0 && a->has_traits && !a->has_contested)
         e = row_kinds_note(&a->kinds, symbol, a->first_ns, a->last_ns);
@@ -391,7 +391,9 @@ static int add_minutes(void *arg, struct opened *o, uint64_t from_ns, uint64_t t
     a->part = o;
     a->from_ns = from_ns;
     a->to_ns = to_ns;
-    return opened_wants_any(o) ? making_rows(a->making, o, add_row, a) : 0;
+    if (!opened_wants_any(o))
+        return 0;
+    return index_bars_open(&a->bars, o->index, INDEX_ALL) ?: making_rows(a->making, o, add_row, a);
 }
 
 static int scan_part(struct adding *a, struct part *part, uint64_t from_ns, uint64_t to_ns)

@@ -83,6 +83,15 @@ static int find_watched(struct scanning *g)
         return 0;
     if ((g->is_watched = calloc(t->symbols + 1, 1)) == NULL)
         return -ENOMEM;
+    if (is_sorted && g->scan->wish.takes_range) {
+        const uint32_t first = stripe_find_symbol(t, name->text, strlen(name->text));
+        const uint32_t behind = stripe_find_symbol(t, end[-1].text, strlen(end[-1].text) + 1);
+
+        memset(g->is_watched + first, true, behind - first);
+        g->watched_first = first;
+        g->watched_last = MAX(behind, 1) - 1;
+        return 0;
+    }
     for (uint32_t at = 0; name < end && at < t->symbols; name++) {
         const size_t bytes = strlen(name->text);
         uint32_t i = is_sorted ? at : stripe_find_symbol(t, name->text, bytes);

@@ -41,7 +41,8 @@ struct scan_wish {
     enum scan_order order;
     /* Rows that fail the pattern are left out, unless they have one of these flags. */
     uint8_t keeps_unmatched;
-    bool needs_places;      /* else they may be 0, and so may the places of restored events */
+    bool takes_range;  /* a watch list stands for all symbols from its first one to its last one */
+    bool needs_places; /* else they may be 0, and so may the places of restored events */
     uint32_t vector_fields; /* of `fields`, for scan_give(); 0: it gives only events */
     /* Runs at the end of scan_run(), so perhaps in a task, and may leave results in s->made, which
      * is empty then. Returns 0 or an error. It may be NULL. */

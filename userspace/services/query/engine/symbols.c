@@ -45,10 +45,11 @@ static int watched_rows(const struct watch_list *w, const struct index *x,
     const struct query_name *name = w->at, *end = w->at + w->n;
     struct index_symbol symbol;
     struct index_cache cache;
-    int e = 0;
+    uint32_t row = 1;
+    int e = index_seek_symbol(x, name->text, &row);
 
     cache.number = 0;
-    for (uint32_t row = 1; e == 0 && name < end && row <= x->header.symbols; row++) {
+    for (; e == 0 && name < end && row <= x->header.symbols; row++) {
         e = index_get_symbol_next(x, &cache, row, &symbol);
         if (e < 0)
             return e;

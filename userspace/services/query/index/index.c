@@ -341,36 +341,49 @@ int index_get_symbol(const struct index *x, uint32_t number, struct index_symbol
     return index_get_symbol_next(x, &cache, number, ret);
 }
 
-int index_find_symbol(const struct index *x, const char *name, size_t bytes, uint32_t *ret)
+int index_seek_symbol(const struct index *x, const char name[INDEX_SYMBOL_BYTES], uint32_t *ret)
 {
     uint32_t low = 1, high = x->header.symbols + 1;
-    char wanted[INDEX_SYMBOL_BYTES] = { 0 };
     struct index_symbol row;
     struct index_cache cache;
 
-    if (bytes > sizeof wanted)
-        return 0;
-    memcpy(wanted, name, bytes);
     cache.number = 0;
     while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        int e = index_get_symbol_next(x, &cache, middle, &row), order;
+        const uint32_t middle = low + (high - low) / 2;
+        const int e = index_get_symbol_next(x, &cache, middle, &row);
 
         if (e < 0)
             return e;
-        order = memcmp(row.name, wanted, sizeof wanted);
-        if (order == 0)
-            order = row.name_bytes - (int)bytes;
-        if (order == 0) {
-            *ret = middle;
-            return 1;
-        }
-        if (order < 0)
+        if (memcmp(row.name, name, sizeof row.name) < 0)
             low = middle + 1;
         else
             high = middle;
     }
+    *ret = low;
     return 0;
+}
+
+int index_find_symbol(const struct index *x, const char *name, size_t bytes, uint32_t *ret)
+{
+    char wanted[INDEX_SYMBOL_BYTES] = { 0 };
+    struct index_symbol row;
+    uint32_t number = 0;
+
+    if (bytes > sizeof wanted)
+        return 0;
+    memcpy(wanted, name, bytes);
+    int e = index_seek_symbol(x, wanted, &number);
+
+    for (; e == 0 && number <= x->header.symbols; number++) { /* a name may end with zeros */
+        if ((e = index_get_symbol(x, number, &row)) < 0 ||
+            memcmp(row.name, wanted, sizeof wanted) != 0)
+            break;
+        if (row.name_bytes == bytes) {
+            *ret = number;
+            return 1;
+        }
+    }
+    return e;
 }
 
 /* --- scores ----------------------------------------------------------------------------------- */
@@ -428,17 +441,14 @@ static uint64_t page_of(uint64_t place) { return place / INDEX_PAGE_BYTES; }
 static uint32_t offset_of(uint64_t place) { return (uint32_t)(place % INDEX_PAGE_BYTES); }
 
 /* The places in a section where the list of row `symbol` begins and ends. */
-static int find_list(const struct index *x, uint32_t symbol, enum index_section s,
-                     struct index_symbol *row, uint64_t *ret_begin, uint64_t *ret_end)
+static int find_list(const struct index *x, struct index_cache *cache, uint32_t symbol,
+                     enum index_section s, struct index_symbol *row, uint64_t *ret_begin,
+                     uint64_t *ret_end)
 {
     struct index_symbol next;
-    struct index_cache cache;
-    int e;
+    const int e = index_get_symbol_next(x, cache, symbol, row)
+                      ?: index_get_symbol_next(x, cache, symbol + 1, &next);
 
-    cache.number = 0;
-    e = index_get_symbol_next(x, &cache, symbol, row);
-    if (e == 0)
-        e = index_get_symbol_next(x, &cache, symbol + 1, &next);
     if (e < 0)
         return e;
     *ret_begin = s == SECTION_EVENTS   ? row->events_at
@@ -610,7 +620,8 @@ int index_cursor_open(struct index_cursor *c, const struct index *x, uint32_t sy
     c->at = c->n = 0;
     c->page = 0;
     c->ahead_n = 0;
-    e = find_list(x, symbol, SECTION_EVENTS, &row, &c->begin, &c->end);
+    e = find_list(x, &(struct index_cache){ .number = 0 }, symbol, SECTION_EVENTS, &row, &c->begin,
+                  &c->end);
     if (e < 0 || row.events == 0) {
         c->end = c->begin;
         return e;
@@ -648,25 +659,30 @@ int index_cursor_next(struct index_cursor *c, const struct index_event **ret)
 
 /* --- counts and bars -------------------------------------------------------------------------- */
 
-static int list_open(struct index_list *l, const struct index *x, uint32_t symbol,
-                     enum index_section s)
+int index_list_move(struct index_list *l, uint32_t symbol)
 {
     struct index_symbol row;
     int e;
 
-    l->index = x;
-    l->section = s;
-    if (x->totals != NULL)
+    if (l->index->totals != NULL)
         return totals_list_open(l, symbol);
-    l->begun = false;
     l->minute = 0;
     l->bar = (struct index_bar){ 0 };
-    e = find_list(x, symbol, s, &row, &l->at, &l->end);
+    e = find_list(l->index, &l->rows, symbol, l->section, &row, &l->at, &l->end);
     l->price_scale = row.price_scale;
     l->size_scale = row.size_scale;
     if (e < 0)
         l->at = l->end = 0;
     return e;
+}
+
+static int list_open(struct index_list *l, const struct index *x, uint32_t symbol,
+                     enum index_section s)
+{
+    l->index = x;
+    l->section = s;
+    l->page_number = l->rows.number = 0;
+    return index_list_move(l, symbol);
 }
 
 /* Moves to the page with the next entry. Returns 1, 0 at the end, or an error. */
@@ -675,11 +691,11 @@ static int list_page(struct index_list *l)
     int e;
 
     while (l->at < l->end) {
-        if (!l->begun || offset_of(l->at) == 0) {
+        if (l->page_number != page_of(l->at) + 1) {
             e = get_page(l->index, l->section, page_of(l->at), &l->buf, &l->page);
+            l->page_number = e == 0 ? page_of(l->at) + 1 : 0;
             if (e < 0)
                 return e;
-            l->begun = true;
         }
         if (offset_of(l->at) < l->page->used)
             return 1;

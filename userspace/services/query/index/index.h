@@ -63,6 +63,9 @@ int index_get_sum_next(const struct index *x, struct index_cache *cache, uint64_
 /* Finds a symbol's row. Returns 1 with the row's number, 0 if no event has the symbol, or an
  * error. */
 int index_find_symbol(const struct index *x, const char *name, size_t bytes, uint32_t *ret);
+/* The first row whose name is not below this one, which has zeros after it. It is symbols + 1 if
+ * there is none. */
+int index_seek_symbol(const struct index *x, const char name[INDEX_SYMBOL_BYTES], uint32_t *ret);
 
 /* The risk scores of n events from number `event` of the segment on, in the order of the log. */
 int index_get_scores(const struct index *x, struct index_cache *cache, uint32_t event, uint32_t n,
@@ -134,17 +137,20 @@ struct index_list {
     enum index_section section;
     uint64_t at, end;
     uint8_t price_scale, size_scale;
-    bool begun;
     struct index_bar bar; /* the last one */
     uint64_t minute;
     struct index_dense dense;
     const struct index_page *page;
+    uint64_t page_number; /* + 1 */
     struct index_page buf;
+    struct index_cache rows;
 };
 
 int index_counts_open(struct index_list *l, const struct index *x, uint32_t symbol);
 int index_counts_next(struct index_list *l, struct index_count *ret); /* 1, 0 or an error */
 int index_bars_open(struct index_list *l, const struct index *x, uint32_t symbol);
 int index_bars_next(struct index_list *l, const struct index_bar **ret);
+/* Opens another symbol's list in place of an open one. Neighbours share pages, which it keeps. */
+int index_list_move(struct index_list *l, uint32_t symbol);
 
 #endif

@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "base/hash.h"
 
 void names_fini(struct names *names)
 {
@@ -40,11 +39,10 @@ static int grow_slots(struct names *names)
 
 int64_t names_get(struct names *names, uint8_t tag, const void *text, size_t bytes)
 {
-    uint32_t hash = crc32c(tag, text, bytes) * 0x9e3779b1u, at;
+    uint32_t hash = names_hash(tag, text, bytes), at;
     struct name *name;
 
     assert(bytes <= NAMES_BYTES_MAX);
-    hash ^= hash >> 16;
     if (names->n * 2 >= names->slots && grow_slots(names) < 0)
         return -ENOMEM;
     for (at = hash & (names->slots - 1); names->slot[at] != 0; at = (at + 1) & (names->slots - 1)) {

@@ -10,6 +10,7 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "base/hash.h"
 #include "base/protobuf/short_text.h"
 
 #define NAMES_BYTES_MAX 96u /* a symbol, its length and a time */
@@ -33,7 +34,20 @@ void names_fini(struct names *names);
 /* Returns the number of (tag, text), which is at most NAMES_BYTES_MAX long, or -ENOMEM. */
 int64_t names_get(struct names *names, uint8_t tag, const void *text, size_t bytes);
 
-/* The same, but quicker if *hint is the answer. It may be any number, and becomes the answer. */
+static inline uint32_t names_hash(uint8_t tag, const void *text, size_t bytes)
+{
+    const uint32_t hash = crc32c(tag, text, bytes) * 0x9e3779b1u;
+
+    return hash ^ hash >> 16;
+}
+
+/* A hint for the name with this hash. It reads no name, so many of these overlap their cache misses. */
+static inline uint32_t names_hint(const struct names *names, uint32_t hash)
+{
+    return names->slots > 0 ? names->slot[hash & (names->slots - 1)] - 1 : UINT32_MAX;
+}
+
+/* As names_get(), but quicker if *hint is the answer. It may be any number, and becomes the answer. */
 __attribute__((always_inline)) static inline int64_t
 names_get_hinted(struct names *names, uint32_t *hint, uint8_t tag, const void *text, size_t bytes)
 {
