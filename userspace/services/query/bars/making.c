@@ -13,6 +13,7 @@
 #include "base/text_fault.h"
 #include "net/trades/trade_exchanges.h"
 #include "proto/event.pb.h"
+#include "query/bars/search.h"
 #include "query/index/format/fields.h"
 
 void making_clear(struct making *m)
@@ -239,25 +240,6 @@ int making_run(struct making *m, const struct query *q, int (*work)(struct makin
     return run_result(&m->run, e) ?: m->result->late || m->result->full;
 }
 
-int making_read(struct making *m, struct opened *o, uint32_t row, uint64_t from_ns, uint64_t to_ns,
-                int (*each)(void *arg, const struct event_out *event, bool matches), void *arg)
-{
-    struct selection *s = &m->selection;
-    struct event_out event;
-    int e;
-
-    if (!part_overlaps(o->part, from_ns, to_ns))
-        return 0;
-    e = selection_open(s, &m->run, o->part, o, row, from_ns, to_ns, false);
-    while (e == 0 && (e = selection_next(s, &m->run)) == 1) {
-        e = selection_read(s, &m->run, &event);
-        if (e >= 0)
-            e = each(arg, &event, e == 1);
-    }
-    selection_close(s);
-    return e;
-}
-
 int making_rows(const struct making *m, const struct opened *o,
                 int (*each)(void *arg, uint32_t row), void *arg)
 {
@@ -274,22 +256,9 @@ int making_rows(const struct making *m, const struct opened *o,
 int making_events(struct making *m, struct query *q,
                   int (*each)(void *arg, const struct event_out *event), void *arg)
 {
-    struct query_result *all = m->result, result = { 0 };
-    int e = 0;
+    struct query_reader to = { .each = each, .arg = arg, .fields = UINT32_MAX };
 
-    if (q->from_ns >= q->to_ns)
-        return 0;
-    if (m->query.events_read_max > 0) {
-        q->events_read_max =
-            m->query.events_read_max - MIN(all->events_read, m->query.events_read_max);
-        result.full = q->events_read_max == 0;
-    }
-    if (!result.full)
-        e = query_events(m->parts, q, false, 0, (struct query_place){ 0 }, each, arg, &result);
-    all->events_read += result.events_read;
-    all->late = result.late;
-    all->full = result.full;
-    return e < 0 ? e : all->late || all->full;
+    return search_read(NULL, m->parts, q, &to, m->result);
 }
 
 static int contents_of_index(struct run *r, struct part *part)

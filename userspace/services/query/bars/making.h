@@ -113,7 +113,6 @@ struct making {
     struct bar_set set;
 
     struct run run;
-    struct selection selection;
 };
 
 static inline void making_warn(const struct making *m, enum bar_warning warning)
@@ -230,9 +229,6 @@ int making_look_at_clock(const struct making *m);
 /* Calls work() with m->run for the query, and again if the log's files have changed meanwhile. */
 int making_run(struct making *m, const struct query *q, int (*work)(struct making *m, void *arg),
                void *arg);
-/* Reads a row's events in [from_ns, to_ns), also those that do not match the pattern. */
-int making_read(struct making *m, struct opened *o, uint32_t row, uint64_t from_ns, uint64_t to_ns,
-                int (*each)(void *arg, const struct event_out *event, bool matches), void *arg);
 /* Calls each() for the row of every wanted symbol. */
 int making_rows(const struct making *m, const struct opened *o,
                 int (*each)(void *arg, uint32_t row), void *arg);
