@@ -79,21 +79,7 @@ int64_t making_name(struct making *m, uint32_t *hint, const void *text, size_t b
 {
     const int64_t number = names_get_hinted(&m->names, hint, 0, text, bytes);
 
-    return number < m->facts_n ? number : know_names(m) ?: number;
-}
-
-int making_names(struct making *m, const void *source, size_t source_bytes, const void *symbol,
-                 size_t symbol_bytes, struct detail *ret)
-{
-    const int64_t of_source = making_name(m, &m->source_hint, source, source_bytes);
-    const int64_t of_symbol =
-        names_get_hinted(&m->symbols, &m->symbol_hint, 0, symbol, symbol_bytes);
-
-    if (of_source < 0 || of_symbol < 0)
-        return -ENOMEM;
-    ret->source = (uint32_t)of_source;
-    ret->symbol = (uint32_t)of_symbol;
-    return m->names.n + m->symbols.n <= 2 * QUERY_GROUPS_MAX ? 0 : -E2BIG;
+    return number < m->facts_n ? number : number >= QUERY_GROUPS_MAX ? -E2BIG : know_names(m) ?: number;
 }
 
 int making_detail(struct making *m, const struct event_out *event, uint32_t which,
@@ -112,7 +98,13 @@ int making_detail(struct making *m, const struct event_out *event, uint32_t whic
     }
     *ret = (struct detail){ 0 };
     read_fields(ret, wire_init(f.detail, f.detail_bytes));
-    return making_names(m, f.source, f.source_bytes, f.symbol, f.symbol_bytes, ret) ?: 1;
+    const int64_t source = making_name(m, &m->source_hint, f.source, f.source_bytes);
+    const int e =
+        source < 0 ? (int)source : making_symbol(m, f.symbol, f.symbol_bytes, &m->symbol_hint);
+
+    ret->source = (uint32_t)source;
+    ret->symbol = m->symbol_hint;
+    return e ?: 1;
 }
 
 bool making_is_trade(const struct event_out *event)
@@ -309,17 +301,16 @@ int making_part_has(struct run *r, struct part *part, enum part_contents what)
     return contents < 0 ? contents : (contents & what) != 0;
 }
 
+static int has_bars(void *arg, struct run *r)
+{
+    int e = 0;
+
+    for (size_t i = 0; e == 0 && i < r->list.n; i++)
+        e = making_part_has(r, r->list.at[i], PART_HAS_BARS);
+    return e;
+}
+
 bool making_may_have_bars(struct parts *p, const struct query *q)
 {
-    struct query_result result = { 0 };
-    struct run run;
-    int e;
-
-    do {
-        e = run_begin(&run, p, q, &result);
-        for (size_t i = 0; e == 0 && i < run.list.n; i++)
-            e = making_part_has(&run, run.list.at[i], PART_HAS_BARS);
-        run_end(&run);
-    } while (run_again(&run, &e));
-    return e != 0;
+    return search_run(p, q, &(struct query_result){ 0 }, has_bars, NULL) != 0;
 }

@@ -181,7 +181,7 @@ void making_fini(struct making *m);
 /* Forgets a piece, and keeps the memory of its bars. */
 void making_clear(struct making *m);
 
-/* Returns the number of a source or venue, which has its facts from then on, or -ENOMEM. */
+/* Returns the number of a source or venue, which has its facts from then on, or an error. */
 int64_t making_name(struct making *m, uint32_t *hint, const void *text, size_t bytes);
 /* Finds a symbol's number. *number begins as a hint, which may be any number. */
 static inline int making_symbol(struct making *m, const void *text, size_t bytes, uint32_t *number)
@@ -190,9 +190,6 @@ static inline int making_symbol(struct making *m, const void *text, size_t bytes
 
     return found < 0 ? -ENOMEM : found < 2 * QUERY_GROUPS_MAX ? 0 : -E2BIG;
 }
-/* Gives the detail the numbers of these names. */
-int making_names(struct making *m, const void *source, size_t source_bytes, const void *symbol,
-                 size_t symbol_bytes, struct detail *ret);
 /* which: the field of the event that has the detail. Returns 1, 0 if it has none, or -ENOMEM. */
 int making_detail(struct making *m, const struct event_out *event, uint32_t which,
                   struct detail *ret);
@@ -253,6 +250,8 @@ int venues_find(struct making *m, const struct detail *d, uint32_t field, uint32
  * their conditions in an attribute? is_cold: that look would need the bucket. Returns 1, 0 or an
  * error. */
 int unread_may_matter(struct making *m, uint32_t source, bool is_cold);
+/* Is it known by now that this holds for no source? */
+bool unread_is_ruled_out(struct making *m);
 /* Takes a trade without conditions. It refuses one whose conditions a table would miss. */
 int unread_check(struct making *m, const struct detail *d, const struct event_out *trade);
 /* Warns if a table has had no conditions to read in all trades of some source. */

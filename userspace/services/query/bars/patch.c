@@ -12,7 +12,7 @@
 #include "query/engine/scans.h"
 
 struct patch_minute {
-    uint64_t symbol; /* a hash of its name, because a summary and its frames have different rows */
+    uint64_t symbol; /* a hash of its name, because an index and a stripe have different numbers */
     uint32_t number; /* of its bar in patching.set */
     struct index_bar bar;
 };
@@ -33,37 +33,30 @@ struct patching {
     bool *is_hidden; /* for each kind of the index: has it trades, of which the query sees none? */
 };
 
-static uint32_t count_below(const struct patch *p, uint64_t symbol, bool or_equal)
+static int by_symbol_and_minute(const void *a, const void *b)
 {
-    uint32_t low = 0, high = p->n;
+    const struct patch_minute *x = a, *y = b;
 
-    while (low < high) {
-        const uint32_t middle = low + (high - low) / 2;
-
-        if (p->at[middle].symbol < symbol || (or_equal && p->at[middle].symbol == symbol))
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return COMPARE(x->symbol, y->symbol) ?: COMPARE(x->bar.minute, y->bar.minute);
 }
 
-struct patch_cursor patch_cursor_of(const struct unpacked *patch, const struct index_symbol *symbol)
+static const struct patch_minute *find(const struct patch *p, const void *symbol, size_t bytes,
+                                       uint64_t minute)
 {
-    if (patch == NULL)
-        return (struct patch_cursor){ 0 };
-    const struct patch *p = patch->data;
-    const uint64_t hash = XXH3_64bits(symbol->name, symbol->name_bytes);
+    struct patch_minute key;
 
-    return (struct patch_cursor){ p->at + count_below(p, hash, false),
-                                  p->at + count_below(p, hash, true) };
+    key.symbol = XXH3_64bits(symbol, bytes);
+    key.bar.minute = minute;
+    return bsearch(&key, p->at, p->n, sizeof key, by_symbol_and_minute);
 }
 
-const struct index_bar *patch_apply(struct patch_cursor *c, const struct index_bar *bar)
+const struct index_bar *patch_apply(const struct unpacked *patch, const struct index_symbol *symbol,
+                                    const struct index_bar *bar)
 {
-    while (c->at != c->end && c->at->bar.minute < bar->minute)
-        c->at++;
-    return c->at != c->end && c->at->bar.minute == bar->minute ? &c->at->bar : bar;
+    const struct patch_minute *other =
+        find(patch->data, symbol->name, symbol->name_bytes, bar->minute);
+
+    return other != NULL ? &other->bar : bar;
 }
 
 /* --- the first pass --------------------------------------------------------------------------- */
@@ -145,13 +138,6 @@ static int mark_withdrawal(struct patching *p, const struct withdrawal *by)
                        mark_scan, p);
 }
 
-static int by_symbol_and_minute(const void *a, const void *b)
-{
-    const struct patch_minute *x = a, *y = b;
-
-    return COMPARE(x->symbol, y->symbol) ?: COMPARE(x->bar.minute, y->bar.minute);
-}
-
 /* Begins the patch, with an empty bar for each marked minute. */
 static int list_marked(struct patching *p, bool is_too_large)
 {
@@ -201,10 +187,8 @@ static int add_scan(void *arg, struct scan *s)
 
     for (const struct scan_row *row = s->row; e == 0 && row < s->row + s->rows; row++) {
         const struct stripe_symbol *name = &s->stripe->symbol[row->symbol];
-        const struct patch_minute key = { .symbol = XXH3_64bits(name->text, name->bytes),
-                                          .bar.minute = row->time_ns / INDEX_MINUTE_NS };
         const struct patch_minute *marked =
-            bsearch(&key, p->patch->at, p->patch->n, sizeof key, by_symbol_and_minute);
+            find(p->patch, name->text, name->bytes, row->time_ns / INDEX_MINUTE_NS);
 
         if (marked != NULL)
             e = scan_event(s, row, &event) ?: add_trade(p, &event, &p->set.at[marked->number]);

@@ -18,15 +18,8 @@
  * patch would be too large. Returns as a step of making.h. */
 int patch_get(struct making *m, const struct opened *o, struct unpacked **ret);
 
-/* The replaced minutes of one symbol that are still ahead. */
-struct patch_cursor {
-    const struct patch_minute *at, *end;
-};
-
-/* `patch` may be NULL, and then replaces nothing. */
-struct patch_cursor patch_cursor_of(const struct unpacked *patch,
-                                    const struct index_symbol *symbol);
-/* Returns the bar or its replacement, which may have no trades. The minutes must ascend. */
-const struct index_bar *patch_apply(struct patch_cursor *c, const struct index_bar *bar);
+/* Returns the bar or its replacement, which may have no trades. */
+const struct index_bar *patch_apply(const struct unpacked *patch, const struct index_symbol *symbol,
+                                    const struct index_bar *bar);
 
 #endif

@@ -14,6 +14,7 @@ struct merging {
     struct making *making;
     struct scan *scan;
     bool is_of_quotes;
+    uint8_t checked_flag; /* ROW_HAS_ATTRIBUTES if unread_check() may need those rows, or 0 */
     /* Of the last sum: */
     uint32_t stripe_symbol;
     struct detail detail;
@@ -93,7 +94,8 @@ static int add_rows(struct merging *g, const struct tick_sum *s)
 
     for (const struct scan_row *row = g->scan->row + s->first;
          e == 0 && row < g->scan->row + s->end; row++) {
-        if (!tick_row_is_simple(&g->making->changes, g->scan, row)) {
+        if ((row->flags & g->checked_flag) != 0 ||
+            !tick_row_is_simple(&g->making->changes, g->scan, row)) {
             e = add_event(g, row);
             continue;
         }
@@ -144,9 +146,11 @@ static inline int add_sum(struct merging *g, const struct tick_sum *s, uint32_t 
 
     if (e == 0 && s->has_new_texts)
         e = use_texts(g, &g->scan->row[s->first]);
+    if (e == 0 && (s->row_flags & g->checked_flag) != 0)
+        e = unread_may_matter(m, d->source, false);
     if (e < 0)
         return e;
-    if (!has_one_bar(g, s) ||
+    if (e == 1 || !has_one_bar(g, s) ||
         (!g->is_of_quotes && !ticks_are_ordinary(m, d->symbol, s->open_ns, s->close_ns)))
         return add_rows(g, s);
     if (!g->is_of_quotes && (e = ticks_note(g->adding, d, s->open_ns, s->close_ns,
@@ -196,7 +200,7 @@ static uint32_t fields_of(const struct making *m)
     const sluice_v1_QueryRequest_Price price = m->request->bar_price;
 
     if (price == sluice_v1_QueryRequest_Price_TRADED)
-        return TRADE_TEXTS | TRADE_NUMBERS | SCAN_ATTRIBUTES; /* for unread_check() */
+        return TRADE_TEXTS | TRADE_NUMBERS;
     return (m->calendars != NULL && m->calendar == NULL ? QUOTE_TEXTS : QUOTE_BIT(currency)) |
            QUOTE_BIT(price_scale) | QUOTE_BIT(sequence) |
            (price != sluice_v1_QueryRequest_Price_ASK ? QUOTE_BIT(bid_price) | QUOTE_BIT(bid_size)
@@ -210,6 +214,7 @@ int tick_rows_add(struct adding *a, struct making *m, const struct part_list *st
 {
     static const struct conditions no_table;
     const bool is_of_quotes = m->request->bar_price != sluice_v1_QueryRequest_Price_TRADED;
+    const bool reads_attributes = !is_of_quotes && !unread_is_ruled_out(m);
     const bool has_rules = m->asks_conditions || m->request->bar_conditions[0] != '\0';
     struct tick_rules rules = {
         .price = m->request->bar_price,
@@ -223,7 +228,8 @@ int tick_rows_add(struct adding *a, struct making *m, const struct part_list *st
     const struct scan_wish w = { .query = m->run.query,
                                  .from_ns = from_ns,
                                  .to_ns = to_ns,
-                                 .fields = EVENT_TOP_BIT(sluice_v1_Event_source_tag) | fields_of(m),
+                                 .fields = EVENT_TOP_BIT(sluice_v1_Event_source_tag) |
+                                           fields_of(m) | (reads_attributes ? SCAN_ATTRIBUTES : 0),
                                  .order = SCAN_BY_SYMBOL,
                                  .takes_range = !m->names_symbols,
                                  .keeps_unmatched = m->changes.n > 0 ? ROW_HAS_TRADE_ID : 0,
@@ -231,6 +237,8 @@ int tick_rows_add(struct adding *a, struct making *m, const struct part_list *st
                                  .then = tick_sums_make,
                                  .then_arg = &rules };
 
-    return scans_visit(&m->run, stripes, &w, add_scan,
-                       &(struct merging){ a, m, .is_of_quotes = is_of_quotes });
+    return scans_visit(
+        &m->run, stripes, &w, add_scan,
+        &(struct merging){ a, m, .is_of_quotes = is_of_quotes,
+                           .checked_flag = reads_attributes ? ROW_HAS_ATTRIBUTES : 0 });
 }

@@ -43,7 +43,7 @@ static inline bool tick_row_is_simple(const struct changes *changes, const struc
 {
     const uint8_t wanted = ROW_IS_PLAIN | ROW_MATCHES;
 
-    return (row->flags & (wanted | ROW_HAS_ATTRIBUTES)) == wanted &&
+    return (row->flags & wanted) == wanted &&
            (changes->n == 0 || !amendments_change_row(changes, s, row));
 }
 

@@ -285,20 +285,20 @@ static int add_row(void *arg, uint32_t row)
     const struct index *x = a->part->index;
     struct index_symbol name;
     const struct index_bar *bar;
-    struct patch_cursor patch;
     uint32_t symbol = UINT32_MAX;
     int e = index_get_symbol_next(x, &a->bars.rows, row, &name)
                 ?: making_symbol(a->making, name.name, name.name_bytes, &symbol);
 
     if (e < 0)
         return e;
-    patch = patch_cursor_of(a->patch, &name);
     e = a->has_traits ? row_kinds_read(&a->kinds, row) : 0;
     a->first_ns = UINT64_MAX;
     a->last_ns = 0;
     e = e ?: index_list_move(&a->bars, row);
     while (e == 0 && (e = index_bars_next(&a->bars, &bar)) == 1 && bar->first_ns < a->to_ns)
-        e = bar->first_ns >= a->from_ns ? add_minute(a, symbol, patch_apply(&patch, bar)) : 0;
+        e = bar->first_ns >= a->from_ns
+                ? add_minute(a, symbol, a->patch != NULL ? patch_apply(a->patch, &name, bar) : bar)
+                : 0;
     if (e >= 0 && a->has_traits && !a->has_contested)
         e = row_kinds_note(&a->kinds, symbol, a->first_ns, a->last_ns);
     return MIN(e, 0);

@@ -32,6 +32,11 @@ int unread_may_matter(struct making *m, uint32_t source, bool is_cold)
     return has_table(m);
 }
 
+bool unread_is_ruled_out(struct making *m)
+{
+    return (m->choices.is_read || !m->asks_conditions) && has_table(m) == 0;
+}
+
 /* Is this a name such as condition, TR_SCOND or "Sale Cond", and none such as milliseconds? */
 static bool names_conditions(const uint8_t *key, uint32_t bytes)
 {

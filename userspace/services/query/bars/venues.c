@@ -61,7 +61,7 @@ int venues_find(struct making *m, const struct detail *d, uint32_t field, uint32
     *ret = (uint32_t)number;
     *ret_calendar = m->calendar;
     if (number < 0 || m->calendars == NULL || m->calendar != NULL)
-        return number < 0 ? -ENOMEM : 0;
+        return (int)MIN(number, 0);
     const struct calendar **known =
         bytes > 0 ? &m->facts[number].of_venue : &m->facts[d->source].of_source;
 
