@@ -255,7 +255,10 @@ static int add_vectors(struct export *x, struct round *r, bool has_quotes)
     for (uint32_t row = 0; row < events.rows; row++) {
         const struct logged l = logged_of(row);
 
-        event_out_make_row(&enrichment, row, &l.record, &l.header, &l.desc, row, l.score);
+        event_out_make_rows(&enrichment, row, &l.record, &l.header,
+                            &(struct enrichment_own){ l.desc.receive_delta_ns, (uint16_t)row,
+                                                      l.desc.session_flags, (int8_t)l.score },
+                            1);
         rest[row] = r->events.rest[row]->fields & fields_of(x);
     }
     events.rest = r->odd_one_in > 0 ? rest : NULL;

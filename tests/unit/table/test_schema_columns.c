@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include <errno.h>
 #include <math.h>
 #include <stdlib.h>
 
@@ -18,10 +19,12 @@
 #include "table/columns/schema_columns.h"
 #include "table/export/export.h"
 #include "table/parquet/parquet.h"
-#include "tests/lib/sample.h"
+#include "tests/lib/archive_rig.h"
+#include "tests/lib/query_model.h"
 
 #define TYPE       64u
 #define ROWS       300u
+#define LOGGED     4000u
 #define BODY_BYTES 2048u
 
 /* For each kind K, the message has a plain field with the number K, an optional one with 20 + K,
@@ -226,7 +229,101 @@ static void vectors_give_the_same_file_as_single_events(void **state)
     }
 }
 
-static void a_column_that_vectors_cannot_fill_asks_for_the_body(void **state)
+/* --- scans ------------------------------------------------------------------------------------ */
+
+/* Most rows have only a few values, so that their columns get dictionaries or stay in parts. */
+static void write_log(struct rig *r, unsigned odd_one_in)
+{
+    static uint8_t event[BODY_BYTES + 64];
+    struct source source = { { odd_one_in }, odd_one_in };
+    struct event_log l;
+    struct body b;
+
+    event_log_open(&l, r->h->dir, 16u << 20);
+    for (unsigned n = 0; n < LOGGED; n++) {
+        uint8_t *to = b.data;
+
+        for (unsigned i = 0; n >= ROWS && i < schema->field->children; i++) {
+            const struct schema_field *f = schema->field->child[i];
+
+            if (f->number % 3 == n / 1024 % 3 && (i + n) % 4 != 0)
+                to = put_value(to, f, &source);
+        }
+        if (odd_one_in > 0 && n % 97 == 0)
+            to = wire_put_number(to, UNKNOWN, 1);
+        b.bytes = (size_t)(to - b.data);
+        if (n < ROWS)
+            make_body(&b, &source);
+        const struct event_out *made = event_of(b.data, b.bytes);
+
+        to = mempcpy(event, made->event, made->event_bytes);
+        to = put_bytes(put_bytes(to, sluice_v1_Event_source_tag, "s", 1), sluice_v1_Event_id_tag,
+                       &n, 2);
+        to = wire_put_fixed64(to, sluice_v1_Event_timestamp_ns_tag, START + n);
+        (void)archive_rig_add(&l, event, (size_t)(to - event));
+    }
+    event_log_close(&l);
+    assert_int_equal(parts_open(&r->parts, r->h->dir, false), 0);
+}
+
+static uint64_t ordinary_rows;
+
+static int on_event(void *x, const struct event_out *event) { return export_event(x, event, NULL); }
+
+static int on_vectors(void *x, const struct event_vectors *v, struct query_place last)
+{
+    for (uint32_t i = 0; i < v->rows; i++)
+        ordinary_rows += v->rest != NULL && (v->rest[i] & EVENT_BODY) == 0;
+    return export_vectors(x, v);
+}
+
+static void expect_scans_give_the_file_of_events(struct rig *r, unsigned odd_one_in)
+{
+    static const char *const columns[] = { NULL, "m,schema_error", "m.f31,m.f31.f2,m.f41,m.f51,raw",
+                                           "m.f30,body_base64" };
+    const struct query q = {
+        .type = { TYPE }, .types = 1, .to_ns = UINT64_MAX, .last = UINT64_MAX
+    };
+    static struct writer w[2];
+    struct query_result result;
+
+    write_log(r, odd_one_in);
+    for (unsigned round = 0; round < 2 * sizeof columns / sizeof *columns; round++) {
+        int e[2];
+
+        ordinary_rows = 0;
+        for (unsigned way = 0; way < 2; way++) {
+            open_writer(&w[way], round, columns[round / 2]);
+            struct export *x = w[way].export;
+            struct query_reader to = { .each = on_event,
+                                       .arg = x,
+                                       .fields = way ? export_vector_fields(x) : UINT32_MAX,
+                                       .vectors = way ? on_vectors : NULL };
+
+            e[way] = query_read(r->parts, &q, &to, &result) ?: export_end(x, true);
+        }
+        assert_true(e[0] == 0 || (e[0] == -ERANGE && round == 2)); /* nanoseconds, and no `raw` */
+        assert_int_equal(e[1], e[0]);
+        assert_true(e[0] < 0 || ordinary_rows > LOGGED / 2);
+        assert_int_equal(export_has_misfits(w[1].export), export_has_misfits(w[0].export));
+        assert_int_equal(w[1].out.bytes, w[0].out.bytes);
+        assert_memory_equal(w[1].out.at, w[0].out.at, w[0].out.bytes);
+        close_writer(&w[0]);
+        close_writer(&w[1]);
+    }
+}
+
+static void scans_give_whole_messages_as_vectors(void **state)
+{
+    expect_scans_give_the_file_of_events(*state, 0);
+}
+
+static void bodies_that_are_not_ordinary_keep_their_rows_among_vectors(void **state)
+{
+    expect_scans_give_the_file_of_events(*state, 200);
+}
+
+static void a_column_that_is_no_scalar_asks_for_the_body(void **state)
 {
     static const char *const names[] = { "m",    "m.f31",       "m.f41",        "m.f31.f2",
                                          "body", "body_base64", "schema_error", "raw" };
@@ -349,7 +446,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(vectors_give_the_same_file_as_single_events),
-        cmocka_unit_test(a_column_that_vectors_cannot_fill_asks_for_the_body),
+        cmocka_unit_test_setup_teardown(scans_give_whole_messages_as_vectors, model_begin,
+                                        model_end),
+        cmocka_unit_test_setup_teardown(bodies_that_are_not_ordinary_keep_their_rows_among_vectors,
+                                        model_begin, model_end),
+        cmocka_unit_test(a_column_that_is_no_scalar_asks_for_the_body),
         cmocka_unit_test(each_damaged_body_is_a_row_and_is_reported_if_it_does_not_fit),
         cmocka_unit_test(the_summary_orders_unsigned_numbers_and_has_no_bounds_with_nan),
         cmocka_unit_test(a_field_keeps_its_room_only_while_it_uses_it),

@@ -85,8 +85,8 @@ int rows_count(struct rows *r, sluice_v1_QueryRequest_What what, const sluice_v1
                const char *(*type_name)(unsigned type));
 int rows_bar(struct rows *r, const sluice_v1_QueryRequest *request, const struct bar_out *bar);
 
-/* The set of event_vectors.h that a column of this field needs. Only a scalar can be had from
- * vectors, so any other field also names Custom.body, which keeps those from coming. */
+/* The set of event_vectors.h that a column of this field needs. Any but a scalar also needs
+ * EVENT_BODY, with which rows_vectors() takes no type with a schema. */
 uint32_t rows_fields_of(const struct schema_field *f);
 /* The fields that rows_event() reads, as a set of event_vectors.h. */
 uint32_t rows_fields(const struct rows *r);

@@ -200,8 +200,15 @@ bool body_split(struct body_check *c, const struct schema_field *message, struct
     return true;
 }
 
+static bool is_far(struct body_time t)
+{
+    return llabs(t.seconds) >= (int64_t)(INT64_MAX / NS_PER_S);
+}
+
 INLINE bool check_value(struct body_check *c, const struct schema_field *f, struct body_cell cell)
 {
+    struct body_time time;
+
     if (cell.data == unreadable)
         return fail(c, BODY_RANGE, f);
     switch (f->kind) {
@@ -209,7 +216,10 @@ INLINE bool check_value(struct body_check *c, const struct schema_field *f, stru
         return short_text_valid(cell.data, cell.number) || utf8_valid(cell.data, cell.number) ||
                fail(c, BODY_UTF8, f);
     case SCHEMA_TIMESTAMP:
-        return body_time(cell, &(struct body_time){ 0 }) || fail(c, BODY_RANGE, f);
+        if (!body_time(cell, &time))
+            return fail(c, BODY_RANGE, f);
+        c->has_far_time |= is_far(time);
+        return true;
     case SCHEMA_MESSAGE:
         return body_check(c, f, cell);
     case SCHEMA_ENUM:
@@ -329,7 +339,9 @@ INLINE const uint8_t *take_tag(const uint8_t *at, const uint8_t *end, uint64_t *
 
 __attribute__((noinline)) static bool is_time(const uint8_t *at, uint64_t bytes)
 {
-    return body_time((struct body_cell){ bytes, at }, &(struct body_time){ 0 });
+    struct body_time time;
+
+    return body_time((struct body_cell){ bytes, at }, &time) && !is_far(time);
 }
 
 INLINE const uint8_t *take_usual(uint32_t *values, const struct schema_field *f, const uint8_t *at,

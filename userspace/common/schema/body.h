@@ -50,6 +50,7 @@ struct body_check {
     enum body_fault fault;
     const struct schema_field *field; /* that has the fault */
     bool has_unknown;                 /* a field or an enum value that the schema lacks */
+    bool has_far_time;                /* one whose nanoseconds may not fit into 64 bits */
     uint32_t values;
 };
 

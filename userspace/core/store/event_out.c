@@ -35,18 +35,18 @@ static inline char *put_digits(char *to, uint64_t value)
     return end;
 }
 
-static inline char *put_id_text(char *to, const struct log_record *record, uint32_t slot)
+static inline char *put_id_prefix(char *to, const struct log_record *record)
 {
     to = put_digits(to, record->term >> CLUSTER_EPOCH_SHIFT);
     *to++ = '-';
     to = put_digits(to, record->index);
     *to++ = '-';
-    return put_digits(to, slot);
+    return to;
 }
 
 static uint8_t *put_id(uint8_t *to, const struct log_record *record, uint32_t slot)
 {
-    char *text = (char *)to + 2, *end = put_id_text(text, record, slot);
+    char *text = (char *)to + 2, *end = put_digits(put_id_prefix(text, record), slot);
 
     to[0] = sluice_v1_Enrichment_ingestion_id_tag << 3 | WIRE_LENGTH;
     to[1] = (uint8_t)(end - text);
@@ -101,22 +101,33 @@ void event_out_add_risk(struct event_out *o, unsigned score)
 
 #define NUMBER(field) ret->number[sluice_v1_Enrichment_##field##_tag][row]
 
-void event_out_make_row(struct enrichment_rows *ret, uint32_t row, const struct log_record *record,
-                        const struct block_header *h, const struct block_desc *d, uint32_t slot,
-                        int score)
+void event_out_make_rows(struct enrichment_rows *restrict ret, uint32_t first,
+                         const struct log_record *record, const struct block_header *h,
+                         const struct enrichment_own *own, uint32_t n)
 {
-    char *id = ret->id_text[row];
+    const uint64_t *const id_bytes = ret->number[sluice_v1_Enrichment_ingestion_id_tag];
+    char prefix[48] = "", *id = ret->id_text;
+    const size_t prefix_bytes = (size_t)(put_id_prefix(prefix, record) - prefix);
 
-    assert(row < EVENT_VECTOR_ROWS && slot < h->events);
-    ret->id[row] = (const uint8_t *)id;
-    NUMBER(ingestion_id) = (uint64_t)(put_id_text(id, record, slot) - id);
-    NUMBER(receive_time_ns) = h->receive_time_ns + d->receive_delta_ns;
-    NUMBER(node) = h->node;
-    NUMBER(region) = h->region;
-    NUMBER(session) = d->session_flags & 0x0f;
-    NUMBER(record_time_ns) = record->time_ns;
-    NUMBER(id_assigned) = (d->session_flags & DESC_ID_ASSIGNED) != 0;
-    NUMBER(risk) = score >= 0 ? (uint64_t)score + 1 : 0;
+    assert(first + n <= EVENT_VECTOR_ROWS);
+    if (first > 0)
+        id += (size_t)((const char *)ret->id[first - 1] - id) + id_bytes[first - 1];
+    for (uint32_t row = first; row < first + n; row++, own++) {
+        char *const end =
+            put_digits((char *)memcpy(id, prefix, sizeof prefix) + prefix_bytes, own->slot);
+
+        assert(own->slot < h->events);
+        ret->id[row] = (const uint8_t *)id;
+        NUMBER(ingestion_id) = (uint64_t)(end - id);
+        NUMBER(receive_time_ns) = h->receive_time_ns + own->receive_delta_ns;
+        NUMBER(node) = h->node;
+        NUMBER(region) = h->region;
+        NUMBER(session) = own->session_flags & 0x0f;
+        NUMBER(record_time_ns) = record->time_ns;
+        NUMBER(id_assigned) = (own->session_flags & DESC_ID_ASSIGNED) != 0;
+        NUMBER(risk) = own->score >= 0 ? (uint64_t)own->score + 1 : 0;
+        id = end;
+    }
 }
 
 void event_out_lend_rows(const struct enrichment_rows *rows, struct event_vectors *to)

@@ -51,15 +51,25 @@ void event_out_add_risk(struct event_out *o, unsigned score);
 
 /* Room for the enrichment of some events as vectors. */
 struct enrichment_rows {
-    uint64_t number[9][EVENT_VECTOR_ROWS]; /* by field */
+    /* By field. The padding keeps a row's values in different sets of the processor's cache. */
+    uint64_t number[9][EVENT_VECTOR_ROWS + 8];
     const uint8_t *id[EVENT_VECTOR_ROWS];
-    char id_text[EVENT_VECTOR_ROWS][64];
+    char id_text[EVENT_VECTOR_ROWS * 64];
 };
 
-/* As event_out_make() and event_out_add_risk(), for one of these rows. score: negative for none. */
-void event_out_make_row(struct enrichment_rows *ret, uint32_t row, const struct log_record *record,
-                        const struct block_header *header, const struct block_desc *desc,
-                        uint32_t slot, int score);
+/* What an event adds to the enrichment of its record. */
+struct enrichment_own {
+    uint32_t receive_delta_ns;
+    uint16_t slot;
+    uint8_t session_flags;
+    int8_t score; /* negative for none */
+};
+
+/* As event_out_make() and event_out_add_risk(), for n events of one record. They become the rows
+ * from `first` on, which follow those of the last call unless `first` is 0. */
+void event_out_make_rows(struct enrichment_rows *ret, uint32_t first,
+                         const struct log_record *record, const struct block_header *header,
+                         const struct enrichment_own *own, uint32_t n);
 /* Lets the vectors borrow those rows. */
 void event_out_lend_rows(const struct enrichment_rows *rows, struct event_vectors *to);
 

@@ -161,8 +161,6 @@ static int divide_part(struct merge *m, struct part *part)
 static struct scan_wish wish_of(const struct merge *m)
 {
     const uint64_t looked_max = m->run.query->events_read_max;
-    const bool wants_bodies = m->query->type[0] > sluice_v1_EventType_OTHER &&
-                              (m->to->fields & EVENT_DETAIL_BIT(sluice_v1_Custom_body_tag)) != 0;
 
     return (struct scan_wish){ m->run.query,
                                m->from_ns,
@@ -173,10 +171,9 @@ static struct scan_wish wish_of(const struct merge *m)
                                : m->to->needs_unmatched                       ? ROW_HAS_TRADE_ID
                                                                               : 0,
                                .needs_places = true,
-                               .vector_fields =
-                                   m->to->vectors != NULL && m->query->types == 1 && !wants_bodies
-                                       ? m->to->fields
-                                       : 0 };
+                               .vector_fields = m->to->vectors != NULL && m->query->types == 1
+                                                    ? m->to->fields
+                                                    : 0 };
 }
 
 /* Begins the scans of the stripes whose turn comes next. The first stripe may be all that a query

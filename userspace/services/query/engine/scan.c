@@ -482,7 +482,7 @@ static int load_wanted(struct scanning *g, const struct stripe_chunk *c)
     const int e = load(g, s->fields);
 
     if (e < 0 || (s->wish.fields & EVENT_DETAIL_BIT(sluice_v1_Custom_body_tag)) != 0)
-        return e; /* such a reader gets bodies only in restored events */
+        return e; /* scan_gather() checks the bodies for such a reader */
     return scan_body_check(s, g->rows.chunk, s->wish.fields & ~g->pattern_fields);
 }
 

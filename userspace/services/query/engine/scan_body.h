@@ -17,6 +17,22 @@ bool scan_body_fits(const struct stripe *t, const struct stripe_layout *l, const
  * schema, and joins the others. All that follows needs this first. */
 int scan_body_check(struct scan *s, unsigned chunk, uint32_t fields);
 
+/* What the vectors of a scan need for their bodies. It begins as zeros. */
+struct scan_bodies {
+    const struct schema_field *field[1 + SCHEMA_FIELDS_MAX]; /* whose ways are found */
+    struct buffer ways;                                      /* for each of those and each chunk */
+    struct buffer lists;                                     /* the cells of the last list */
+};
+
+/* Prepares them after the rows were sorted. If the reader names EVENT_BODY, this takes the place of
+ * scan_body_check(), and adds that bit to rest[] for each row that is not ordinary. */
+int scan_bodies_begin(struct scan_bodies *b, struct scan *s, uint32_t *rest);
+void scan_bodies_fini(struct scan_bodies *b);
+/* As event_vectors.body, for n plain rows. */
+void scan_bodies_cells(struct scan_bodies *b, const struct scan *s, const struct schema_field *f,
+                       const struct scan_row *row, uint32_t n, struct body_cell *ret,
+                       bool *is_misfit);
+
 /* The place of a field in one chunk. */
 struct scan_field {
     /* The vector has the values of `outer`: the field itself, or a message around it. */
@@ -29,7 +45,7 @@ struct scan_field {
     unsigned column, chunk;
 };
 
-/* f is singular, and not inside a list. */
+/* f is not inside a list, and is no list of the outer message. */
 void scan_body_find(const struct scan *s, unsigned chunk, const struct schema_field *f,
                     struct scan_field *ret);
 
@@ -54,7 +70,7 @@ static inline bool scan_body_has(const struct scan *s, const struct scan_field *
  * a message. */
 struct body_cell scan_body_cell(const struct scan *s, const struct scan_field *p,
                                 const struct schema_field *f, uint32_t row, bool *is_misfit);
-/* As event_vectors.body, for n plain rows. */
+/* As scan_bodies_cells(), for a scalar of a scan without vectors. */
 void scan_body_cells(const struct scan *s, const struct schema_field *f, const struct scan_row *row,
                      uint32_t n, struct body_cell *ret, bool *is_misfit);
 

@@ -9,7 +9,7 @@
 #include <sys/param.h>
 
 #include "base/protobuf/event_details.h"
-#include "query/engine/scan.h"
+#include "query/engine/scan_body.h"
 #include "schema/schema.h"
 
 struct gathered_field {
@@ -22,6 +22,7 @@ struct gathered_field {
 struct scan_gathered {
     struct gathered_field top[EVENT_NUMBERS], detail[EVENT_NUMBERS];
     struct buffer rest; /* as of struct event_vectors, or empty */
+    struct scan_bodies bodies;
     uint8_t type;
 };
 
@@ -62,6 +63,7 @@ void scan_gathered_free(struct scan_gathered *g)
         free(g->detail[i].text);
     }
     buffer_fini(&g->rest);
+    scan_bodies_fini(&g->bodies);
     free(g);
 }
 
@@ -150,7 +152,7 @@ static int gather_rest(const struct scan *s, struct buffer *to)
 {
     const struct stripe *t = s->stripe;
     const uint32_t named = s->wish.vector_fields & EVENT_REST_FIELDS;
-    uint32_t any = 0, *rest;
+    uint32_t any = s->schema != NULL ? s->wish.vector_fields & EVENT_BODY : 0, *rest;
 
     for (unsigned column = STRIPE_FIELDS; column < t->columns; column++)
         any |= t->column[column].bit & named;
@@ -192,7 +194,9 @@ int scan_gather(struct scan *s)
         if (e == 0 && g->detail[i].is_wanted)
             e = gather_column(s, s->column[message][i], &g->detail[i]);
     }
-    return e ?: gather_rest(s, &g->rest);
+    e = e ?: gather_rest(s, &g->rest);
+    return e == 0 && s->schema != NULL ? scan_bodies_begin(&g->bodies, s, (uint32_t *)g->rest.data)
+                                       : e;
 }
 
 static struct event_vector vector_of(const struct gathered_field *f, size_t first)
@@ -200,6 +204,15 @@ static struct event_vector vector_of(const struct gathered_field *f, size_t firs
     first = f->is_same ? 0 : first;
     return (struct event_vector){ f->is_wanted ? f->number + first : NULL,
                                   f->is_wanted && f->is_text ? f->text + first : NULL };
+}
+
+static void give_body_cells(const struct event_vectors *v, const struct schema_field *f,
+                            uint32_t from, uint32_t n, struct body_cell *ret, bool *is_misfit)
+{
+    const struct scan *s = v->restore_arg;
+
+    assert(from + n <= v->rows);
+    scan_bodies_cells(&s->gathered->bodies, s, f, s->vector_row + from, n, ret, is_misfit);
 }
 
 void scan_vectors(const struct scan *s, const struct scan_row *row, uint32_t n,
@@ -212,6 +225,7 @@ void scan_vectors(const struct scan *s, const struct scan_row *row, uint32_t n,
     ret->type = g->type;
     ret->own_name = s->schema != NULL ? schema_name(s->schema) : NULL;
     ret->schema = s->schema;
+    ret->body = give_body_cells;
     ret->rest = g->rest.bytes > 0 ? (const uint32_t *)g->rest.data + (row - s->row) : NULL;
     ret->quote = NULL;
     for (unsigned i = 0; i < EVENT_NUMBERS; i++) {

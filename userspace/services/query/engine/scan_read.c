@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "query/engine/scan_body.h"
+#include "query/engine/scan.h"
 #include "query/index/risk/risk.h"
 
 #define VECTOR_ROWS_MIN 8u /* fewer are quicker as events */
@@ -192,33 +192,28 @@ static int restore_vector_event(const struct event_vectors *v, uint32_t i, struc
     return scan_event(s, s->vector_row + i, ret);
 }
 
-static void give_body_cells(const struct event_vectors *v, const struct schema_field *f,
-                            uint32_t from, uint32_t n, struct body_cell *ret, bool *is_misfit)
-{
-    const struct scan *s = v->restore_arg;
-
-    assert(from + n <= v->rows);
-    scan_body_cells(s, f, s->vector_row + from, n, ret, is_misfit);
-}
-
 /* The scores come after the scan's task, so this is left to the reader's thread. */
 static int add_enrichment(struct scan *s, const struct scan_row *row, struct event_vectors *to)
 {
-    const struct stripe_record *r = NULL;
+    struct enrichment_own own[EVENT_VECTOR_ROWS];
     struct logged l;
 
     if (s->enrichment == NULL && (s->enrichment = calloc(1, sizeof *s->enrichment)) == NULL)
         return -ENOMEM;
-    for (uint32_t i = 0; i < to->rows; i++, row++) {
-        const struct restored x = restored_of(s, row, 0);
+    for (uint32_t first = 0, end = 0; first < to->rows; first = end) {
+        const struct stripe_record *r = stripe_record_at(s->stripe, row[first].place);
 
-        if (r == NULL || (uint32_t)(row->place - r->first_place) >= r->events) {
-            r = stripe_record_at(s->stripe, row->place);
-            set_record(&l, s->stripe, r);
+        for (; end < to->rows && (uint32_t)(row[end].place - r->first_place) < r->events; end++) {
+            const struct restored x = restored_of(s, &row[end], 0);
+
+            own[end] = (struct enrichment_own){ x.receive_delta_ns,
+                                                (uint16_t)(row[end].place - r->first_place),
+                                                x.session_flags,
+                                                x.score <= RISK_SCORE_MAX ? (int8_t)x.score : -1 };
         }
-        set_desc(&l, row, x);
-        event_out_make_row(s->enrichment, i, &l.record, &l.header, &l.desc,
-                           row->place - r->first_place, x.score <= RISK_SCORE_MAX ? x.score : -1);
+        assert(end > first);
+        set_record(&l, s->stripe, r);
+        event_out_make_rows(s->enrichment, first, &l.record, &l.header, own + first, end - first);
     }
     event_out_lend_rows(s->enrichment, to);
     return 0;
@@ -228,8 +223,7 @@ int scan_give(struct scan *s, const struct scan_row *row, uint32_t n, struct que
 {
     struct event_vectors vectors = { .restore = restore_vector_row,
                                      .event = restore_vector_event,
-                                     .restore_arg = s,
-                                     .body = give_body_cells };
+                                     .restore_arg = s };
     struct event_out event;
     int e = 0;
 

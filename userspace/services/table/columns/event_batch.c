@@ -223,6 +223,19 @@ INLINE bool put_ascii(struct column_vector *v, uint32_t row, const uint8_t *text
     return true;
 }
 
+INLINE bool put_word(struct column_vector *v, uint32_t row, const struct word word[WORDS],
+                     uint64_t n)
+{
+    uint8_t *to;
+
+    if (n >= WORDS || word[n].bytes == 0)
+        return false;
+    to = column_put_room(v, row, word[n].bytes);
+    if (to != NULL)
+        memcpy(to, &word[n], sizeof *word);
+    return true;
+}
+
 static void put_member(struct event_batch *b, enum event_column column)
 {
     const struct value v = event_value(&b->view, b->member[column]);
@@ -374,7 +387,7 @@ INLINE void take_step(struct event_batch *b, const struct step *s, struct column
     case KIND_TYPE:
         if (n == sluice_v1_EventType_OTHER && b->groups_others)
             column_put_text(v, row, EXTRA_OTHER_NAME, strlen(EXTRA_OTHER_NAME));
-        else if (!event_put_word(v, row, b->word[s->column], n))
+        else if (!put_word(v, row, b->word[s->column], n))
             put_member(b, s->column);
         break;
     case KIND_ID:
@@ -386,7 +399,7 @@ INLINE void take_step(struct event_batch *b, const struct step *s, struct column
             put_member(b, s->column);
         break;
     case KIND_WORD:
-        (void)event_put_word(v, row, b->word[s->column], n);
+        (void)put_word(v, row, b->word[s->column], n);
         break;
     case KIND_TIME:
         if (n != 0 && !column_put_time(&b->rows, v, n))

@@ -52,9 +52,11 @@ int event_batch_add(struct event_batch *b, const struct event_out *event,
 int event_batch_add_written(struct event_batch *b, const uint8_t *written, size_t event_bytes,
                             size_t enrichment_bytes, const char *(*type_name)(unsigned type));
 
-/* The fields that event_batch_add() reads, as a set of event_vectors.h. If it names
- * Custom.body, the batch takes no vectors of a type with a schema. */
+/* The fields that event_batch_add() reads, as a set of event_vectors.h. If it names EVENT_BODY,
+ * vectors of a type with a schema need ordinary bodies, and event_batch_takes_bodies(). */
 uint32_t event_batch_fields(const struct event_batch *b);
+/* Can its columns be filled from ordinary bodies of this schema? */
+bool event_batch_takes_bodies(const struct event_batch *b, const struct schema *s);
 /* Adds n rows of the vectors, beginning with `from`, as event_batch_add() would add their events.
  * n is at most EVENT_BATCH_VECTOR_ROWS. Returns how many rows have a rounded decimal. */
 int event_batch_add_vectors(struct event_batch *b, const struct event_vectors *events,
@@ -73,6 +75,8 @@ uint64_t event_batch_unknowns(const struct event_batch *b);
 /* A small body can fill many columns. So whoever limits the batch asks this after each row, and
  * looks at column_batch_bytes() if it is true: that is after about 1 MiB of such values. */
 bool event_batch_has_grown(struct event_batch *b);
+/* Says that the batch was looked at for another reason, so that count begins again. */
+void event_batch_set_measured(struct event_batch *b);
 
 /* Its rows, to be written and then cleared. */
 struct column_batch *event_batch_rows(struct event_batch *b);

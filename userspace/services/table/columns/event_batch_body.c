@@ -40,6 +40,8 @@ bool event_batch_has_grown(struct event_batch *b)
     return has_grown;
 }
 
+void event_batch_set_measured(struct event_batch *b) { b->values = 0; }
+
 /* --- values that have been checked ------------------------------------------------------------ */
 
 static void put_field(struct event_batch *b, struct column_vector *v, uint32_t row,
@@ -321,21 +323,98 @@ static bool put_cell(struct event_batch *b, struct column_vector *v, uint32_t ro
     return b->far_time == NULL;
 }
 
-void event_batch_put_bodies(struct event_batch *b, const struct event_vectors *events,
-                            uint32_t from, uint32_t n, uint32_t row)
-{
-    struct body_cell cell[EVENT_BATCH_VECTOR_ROWS];
-    bool is_misfit[EVENT_BATCH_VECTOR_ROWS] = { false };
+/* The rows of vectors whose bodies are being put. */
+struct filling {
+    struct event_batch *batch;
+    const struct event_vectors *events;
+    uint32_t from, n;
+    bool is_misfit[EVENT_BATCH_VECTOR_ROWS];
+    bool *is_changed;
+};
 
-    assert(events->type < SETTINGS_TYPES);
-    for (struct column_vector *v = b->first_field[events->type]; v != NULL; v = next_field(b, v)) {
-        assert(schema_is_scalar(v->column->field));
-        events->body(events, v->column->field, from, n, cell, is_misfit);
-        if (put_usual(v, row, cell, n, b->rows.schema.nanoseconds))
-            continue;
-        for (uint32_t i = 0; i < n; i++)
-            is_misfit[i] |= !put_cell(b, v, row + i, cell[i]);
+/* Some of those rows, which a column has from its row `first` on. The children of a
+ * packed struct lack the rows in which it is null. */
+struct picked {
+    uint32_t first, n;
+    uint8_t row[EVENT_BATCH_VECTOR_ROWS];
+};
+
+static void put_column(struct filling *x, struct column_vector *v, const struct picked *s);
+
+static void put_structs(struct filling *x, struct column_vector *v, const struct picked *s,
+                        const struct body_cell *cell)
+{
+    struct picked present = { .n = 0 };
+
+    if (!column_make_room(v, s->first, s->n))
+        return;
+    present.first = column_child_row(v, s->first);
+    for (uint32_t i = 0; i < s->n; i++)
+        if (cell[i].data != NULL && column_put_struct(v, s->first + i))
+            present.row[present.n++] = s->row[i];
+    for (unsigned k = 0; present.n > 0 && k < v->column->children; k++)
+        put_column(x, &v->child[k], v->is_packed ? &present : s);
+}
+
+static void put_lists(struct filling *x, struct column_vector *v, const struct picked *s,
+                      const struct body_cell *cell)
+{
+    struct event_batch *b = x->batch;
+    const uint64_t values = b->values; /* ordinary bodies have few, so they do not count */
+
+    for (uint32_t i = 0; i < s->n; i++) {
+        b->is_changed = false;
+        if (cell[i].data != NULL)
+            put_list(b, v, s->first + i, cell[i]);
+        x->is_changed[s->row[i]] |= b->is_changed;
     }
+    b->values = values;
+}
+
+static void put_column(struct filling *x, struct column_vector *v, const struct picked *s)
+{
+    const struct schema_field *f = v->column->field;
+    const bool in_ns = x->batch->rows.schema.nanoseconds || v->column->type == COLUMN_LONG;
+    struct body_cell cell[EVENT_BATCH_VECTOR_ROWS];
+
+    if (f->parent != NULL)
+        x->events->body(x->events, f, x->from, x->n, cell, x->is_misfit);
+    for (uint32_t i = 0; f->parent == NULL && i < x->n; i++)
+        cell[i] = (struct body_cell){ 0, (const uint8_t *)"" };
+    for (uint32_t i = 0; s->n < x->n && i < s->n; i++)
+        cell[i] = cell[s->row[i]];
+    if (schema_is_list(f))
+        put_lists(x, v, s, cell);
+    else if (f->kind == SCHEMA_MESSAGE)
+        put_structs(x, v, s, cell);
+    else if (!put_usual(v, s->first, cell, s->n, in_ns))
+        for (uint32_t i = 0; i < s->n; i++)
+            x->is_misfit[s->row[i]] |= !put_cell(x->batch, v, s->first + i, cell[i]);
+}
+
+bool event_batch_takes_bodies(const struct event_batch *b, const struct schema *s)
+{
+    const bool has_body =
+        b->of[EVENT_COLUMN_BODY] != NULL || b->of[EVENT_COLUMN_BODY_BASE64] != NULL;
+
+    return s != NULL && event_reading_schemas(b->reading)->of[s->type] == s &&
+           !(has_body && (b->are_named || b->first_field[s->type] == NULL));
+}
+
+bool event_batch_put_bodies(struct event_batch *b, const struct event_vectors *events,
+                            uint32_t from, uint32_t n, uint32_t row, bool *is_changed)
+{
+    struct filling x = {
+        .batch = b, .events = events, .from = from, .n = n, .is_changed = is_changed
+    };
+    struct picked all = { .first = row, .n = n };
+
+    assert(events->type < SETTINGS_TYPES && n > 0);
     for (uint32_t i = 0; i < n; i++)
-        b->misfits += is_misfit[i];
+        all.row[i] = (uint8_t)i;
+    for (struct column_vector *v = b->first_field[events->type]; v != NULL; v = next_field(b, v))
+        put_column(&x, v, &all);
+    for (uint32_t i = 0; i < n; i++)
+        b->misfits += x.is_misfit[i];
+    return memchr(is_changed, true, n) != NULL;
 }

@@ -10,6 +10,7 @@
 
 #include "base/decimal.h"
 #include "base/protobuf/event_known.h"
+#include "base/protobuf/short_text.h"
 #include "event/event_private.h"
 #include "event/rows.h"
 #include "proto/event.pb.h"
@@ -46,32 +47,46 @@ INLINE bool is_null(const struct source *in, uint32_t i)
            (in->number[i] == 0 && (in->scale == NULL || (in->pair != NULL && in->pair[i] == 0)));
 }
 
-/* --- the usual values: each function returns false if there is another one -------------------- */
-
-INLINE bool put_longs(int64_t *restrict to, struct source in, uint32_t n, uint64_t unit,
-                      bool *has_zero)
+static bool are_same(const uint64_t *number, uint32_t n)
 {
-    uint64_t all = 0, below = 0;
-
-    for (uint32_t i = 0; i < n; i++) {
-        const uint64_t value = is_there(&in, i) ? in.number[i] : 0;
-
-        to[i] = (int64_t)(value / unit);
-        all |= value;
-        below |= value - 1;
-    }
-    *has_zero = below > INT64_MAX;
-    return all <= INT64_MAX;
+    return memcmp(number, number + 1, (n - 1) * sizeof *number) == 0;
 }
 
-INLINE bool put_decimals(__int128 *restrict to, struct source in, uint32_t n, unsigned decimals,
-                         bool is_price, bool *has_zero)
-{
-    bool zero = false;
+struct summary {
+    uint64_t bits; /* of all numbers, so none is higher */
+    bool has_zero; /* or perhaps a number of 2^63 or more */
+};
 
+static struct summary summary_of(const uint64_t *number, uint32_t n)
+{
+    uint64_t __attribute__((vector_size(16))) two, bits = { number[n - 1] },
+                                                   below = { number[n - 1] - 1 };
+
+#pragma GCC unroll 4
+    for (uint32_t i = 0; i + 1 < n; i += 2) {
+        memcpy(&two, &number[i], sizeof two);
+        bits |= two;
+        below |= two - 1;
+    }
+    return (struct summary){ bits[0] | bits[1], (below[0] | below[1]) > INT64_MAX };
+}
+
+/* --- the usual values: each function returns false if there is another one -------------------- */
+
+INLINE bool put_longs(int64_t *restrict to, struct source in, uint32_t n, uint64_t unit)
+{
+    for (uint32_t i = 0; i < n; i++)
+        to[i] = is_there(&in, i) ? (int64_t)(in.number[i] / unit) : 0;
+    return true;
+}
+
+/* `step` is 0 if all rows have the first one's scale. */
+INLINE bool put_scaled(__int128 *restrict to, struct source in, uint32_t n, unsigned decimals,
+                       bool is_price, unsigned step)
+{
     for (uint32_t i = 0; i < n; i++) {
         const uint64_t wire = is_there(&in, i) ? in.number[i] : 0;
-        const uint64_t scale = is_there(&in, i) ? in.scale[i] : 0;
+        const uint64_t scale = step == 0 || is_there(&in, i) ? in.scale[i * step] : 0;
 
         if (scale > decimals)
             return false;
@@ -79,46 +94,54 @@ INLINE bool put_decimals(__int128 *restrict to, struct source in, uint32_t n, un
 
         to[i] = is_price ? (__int128)wire_unzigzag(wire) * (int64_t)factor
                          : (__int128)((unsigned __int128)wire * factor);
-        zero |= wire == 0;
     }
-    *has_zero = zero;
     return true;
 }
 
-INLINE bool put_texts(struct column_vector *v, struct source in, uint32_t n, bool is_id,
-                      bool *has_zero)
+INLINE bool put_decimals(__int128 *restrict to, struct source in, uint32_t n, unsigned decimals,
+                         bool is_price)
+{
+    return are_same(in.scale, n) ? put_scaled(to, in, n, decimals, is_price, 0)
+                                 : put_scaled(to, in, n, decimals, is_price, 1);
+}
+
+/* No text is longer than `longest`. */
+INLINE bool put_texts(struct column_vector *v, struct source in, uint32_t n, uint64_t longest,
+                      bool is_id)
 {
     uint32_t *restrict offset = (uint32_t *)v->values + v->length;
     const size_t begin = offset[0];
-    size_t end = begin;
-    bool zero = false;
+    size_t end = begin, room = n * 16;
+
+    for (uint32_t i = 0; longest > 16 && i < n; i++)
+        room += is_there(&in, i) ? in.number[i] : 0;
+    if (begin + room >= v->text_room && !column_grow_text(v, begin + room))
+        return false;
+    uint8_t *restrict const text = v->text;
 
     for (uint32_t i = 0; i < n; i++) {
         const size_t bytes = is_there(&in, i) ? in.number[i] : 0;
 
-        end += bytes;
-        offset[i + 1] = (uint32_t)end;
-        zero |= bytes == 0;
-    }
-    if (end >= v->text_room && !column_grow_text(v, end))
-        return false;
-    uint8_t *to = v->text + begin;
-
-    for (uint32_t i = 0; end > begin && i < n; i++) {
-        const size_t bytes = is_there(&in, i) ? in.number[i] : 0;
-
         if (bytes > 16)
-            memcpy(to, in.text[i], bytes);
+            short_copy(text + end, in.text[i], bytes);
         else if (bytes > 0)
-            memcpy(to, in.text[i], 16);
-        to += bytes;
+            memcpy(text + end, in.text[i], 16);
+        offset[i + 1] = (uint32_t)(end += bytes);
     }
-    *has_zero = zero;
-    return !event_has_unusual_text(v->text + begin, end - begin, is_id);
+    return !event_has_unusual_text(text + begin, end - begin, is_id);
 }
 
-INLINE bool put_usual(const struct adding *a, const struct step *s, struct source in,
-                      bool *has_zero)
+/* A node, a region, a score or a flag always fits. */
+static bool put_small(void *to, enum kind kind, const uint64_t *number, uint32_t n)
+{
+    for (uint32_t i = 0; kind == KIND_FLAG && i < n; i++)
+        ((bool *)to)[i] = number[i] != 0;
+    for (uint32_t i = 0; kind != KIND_FLAG && i < n; i++)
+        ((int32_t *)to)[i] = (int32_t)(number[i] - (kind == KIND_RISK && number[i] != 0));
+    return true;
+}
+
+INLINE bool put_usual(const struct adding *a, const struct step *s, struct source in, uint64_t bits)
 {
     const struct column_schema *schema = &a->batch->rows.schema;
     struct column_vector *v = a->batch->of[s->column];
@@ -127,16 +150,20 @@ INLINE bool put_usual(const struct adding *a, const struct step *s, struct sourc
     switch (s->kind) {
     case KIND_TEXT:
     case KIND_ID:
-        return put_texts(v, in, a->n, s->kind == KIND_ID, has_zero);
+        return put_texts(v, in, a->n, bits, s->kind == KIND_ID);
     case KIND_TIME:
     case KIND_LONG:
-        return s->kind == KIND_LONG || schema->nanoseconds
-                   ? put_longs(to, in, a->n, 1, has_zero)
-                   : put_longs(to, in, a->n, 1000, has_zero);
+        return bits <= INT64_MAX &&
+               (s->kind == KIND_LONG || schema->nanoseconds ? put_longs(to, in, a->n, 1)
+                                                            : put_longs(to, in, a->n, 1000));
+    case KIND_INT:
+    case KIND_RISK:
+    case KIND_FLAG:
+        return put_small(to, s->kind, in.number, a->n);
     case KIND_PRICE:
-        return put_decimals(to, in, a->n, schema->decimals, true, has_zero);
+        return put_decimals(to, in, a->n, schema->decimals, true);
     case KIND_SIZE:
-        return put_decimals(to, in, a->n, schema->decimals, false, has_zero);
+        return put_decimals(to, in, a->n, schema->decimals, false);
     default:
         return false;
     }
@@ -170,62 +197,65 @@ static void take_each_row(struct adding *a, const struct step *s, const struct s
     a->has_unusual = true;
 }
 
-/* Takes a step whose values always fit. Returns false for any other. */
-static bool take_small_step(const struct adding *a, const struct step *s, const uint64_t *number)
-{
-    struct column_vector *v = a->batch->of[s->column];
-
-    for (uint32_t i = 0, row = a->row; i < a->n; i++, row++) {
-        if (s->kind == KIND_WORD)
-            (void)event_put_word(v, row, a->batch->word[s->column], number[i]);
-        else if (s->kind == KIND_FLAG)
-            column_put_bool(v, row, number[i] != 0);
-        else if (s->kind != KIND_INT && s->kind != KIND_RISK)
-            return false;
-        else if (number[i] != 0) /* a node, a region or a score */
-            column_put_int(v, row, (int32_t)(number[i] - (s->kind == KIND_RISK)));
-    }
-    return true;
-}
-
+/* A column stays behind while its rows are null, since the batch fills it up at once. */
 static void take_step(struct adding *a, const struct step *s, struct source in)
 {
     struct column_vector *v = a->batch->of[s->column];
     const struct source of_all = { in.number, in.pair, in.scale, in.text, NULL };
-    bool has_zero = false;
+    const struct summary all = summary_of(in.number, a->n);
 
-    if ((in.quote_time == NULL && take_small_step(a, s, in.number)) ||
+    if (in.quote_time != NULL && !summary_of(in.quote_time, a->n).has_zero)
+        in.quote_time = NULL;
+    if ((all.bits == 0 && in.scale == NULL && s->kind != KIND_FLAG) ||
         !column_make_room(v, a->row, a->n))
         return;
     /* The compiler makes each loop twice, so that most of them need not look for a quote. */
-    if (!(in.quote_time == NULL ? put_usual(a, s, of_all, &has_zero)
-                                : put_usual(a, s, in, &has_zero))) {
+    if (!(in.quote_time == NULL ? put_usual(a, s, of_all, all.bits)
+                                : put_usual(a, s, in, all.bits))) {
         take_each_row(a, s, &in);
         return;
     }
     v->length += a->n;
-    for (uint32_t i = 0; has_zero && i < a->n; i++)
+    if (s->kind == KIND_FLAG || (!all.has_zero && in.quote_time == NULL))
+        return;
+    for (uint32_t i = 0; i < a->n; i++)
         if (is_null(&in, i))
             column_set_null(v, a->row + i);
 }
 
-static void put_type(const struct adding *a, const struct step *s,
-                     const struct event_vectors *events)
+/* Puts the name of the type, or the words for some numbers, as texts. */
+static void take_words(struct adding *a, const struct step *s, const struct event_vectors *events,
+                       const uint64_t *number)
 {
-    struct column_vector *v = a->batch->of[s->column];
-    const size_t own_bytes = events->own_name != NULL ? strlen(events->own_name) : 0;
+    const struct word *word = a->batch->word[s->column];
+    const uint8_t *text[EVENT_BATCH_VECTOR_ROWS];
+    uint64_t bytes[EVENT_BATCH_VECTOR_ROWS];
+    char name[SETTINGS_NAME_BYTES + 16] = "";
 
-    for (uint32_t i = 0; own_bytes > 0 && i < a->n; i++)
-        column_put_text(v, a->row + i, events->own_name, own_bytes);
-    for (uint32_t i = 0; own_bytes == 0 && i < a->n; i++)
-        (void)event_put_word(v, a->row + i, a->batch->word[s->column], events->type);
+    if (s->kind == KIND_TYPE && events->own_name != NULL)
+        strncpy(name, events->own_name, SETTINGS_NAME_BYTES);
+    else if (s->kind == KIND_TYPE)
+        memcpy(name, word[events->type].text, word[events->type].bytes);
+    for (size_t i = 0, n = strlen(name); s->kind == KIND_TYPE && i < a->n; i++) {
+        text[i] = (const uint8_t *)name;
+        bytes[i] = n;
+    }
+    for (uint32_t i = 0; s->kind == KIND_WORD && i < a->n; i++) {
+        const struct word *w = &word[number[i] < WORDS ? number[i] : 0];
+
+        text[i] = (const uint8_t *)w;
+        bytes[i] = w->bytes;
+    }
+    take_step(a, &(struct step){ .column = s->column, .kind = KIND_TEXT, .field = s->field },
+              (struct source){ .number = bytes, .text = text });
 }
 
-/* No row cancels or corrects a trade. */
+/* No row cancels or corrects a trade, and an ordinary body is all in the columns of its fields. */
 static bool has_vector(enum part part, const struct step *s)
 {
-    return part == PART_EVENT ? s->field <= sluice_v1_Event_symbol_tag
-                              : part != PART_TRADE || !event_is_amendment_tag(s->field);
+    return part == PART_EVENT    ? s->field <= sluice_v1_Event_symbol_tag
+           : part == PART_CUSTOM ? s->field != sluice_v1_Custom_body_tag
+                                 : part != PART_TRADE || !event_is_amendment_tag(s->field);
 }
 
 static const uint64_t *numbers_of(const struct adding *a, const struct event_vector *vector)
@@ -249,8 +279,9 @@ static void take_steps(struct adding *a, enum part part, const struct event_vect
         if (a->batch->of[s->column] == NULL || !has_vector(part, s) ||
             (is_beside_trade && s->is_in_trade))
             continue;
-        if (s->kind == KIND_TYPE) {
-            put_type(a, s, events);
+        if (s->kind == KIND_TYPE || s->kind == KIND_WORD) {
+            take_words(a, s, events,
+                       s->kind == KIND_WORD ? numbers_of(a, &vector[s->field]) : NULL);
             continue;
         }
         in.number = numbers_of(a, &vector[s->field]);
@@ -327,15 +358,12 @@ int event_batch_add_vectors(struct event_batch *b, const struct event_vectors *e
 
     assert(n <= EVENT_BATCH_VECTOR_ROWS && from + n <= events->rows);
     assert(is_trade || is_custom || events->type == sluice_v1_EventType_QUOTE);
-    assert(!is_custom ||
-           (b->of[EVENT_COLUMN_BODY] == NULL && b->of[EVENT_COLUMN_BODY_BASE64] == NULL &&
-            b->of[EVENT_COLUMN_SCHEMA_ERROR] == NULL));
     b->is_changed = b->view.is_bad = false;
     take_steps(&a, PART_EVENT, events, false);
     take_steps(&a, PART_ENRICHMENT, events, false);
     take_steps(&a, is_trade ? PART_TRADE : is_custom ? PART_CUSTOM : PART_QUOTE, events, false);
     if (is_custom)
-        event_batch_put_bodies(b, events, from, n, a.row);
+        a.has_unusual |= event_batch_put_bodies(b, events, from, n, a.row, a.is_changed);
     if (is_trade && events->quote != NULL) {
         take_steps(&a, PART_QUOTE_TIME, events->quote, true);
         take_steps(&a, PART_QUOTE, events->quote, true);

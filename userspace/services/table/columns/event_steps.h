@@ -99,19 +99,6 @@ struct event_batch {
     char json[3 * EVENT_MADE_BYTES_MAX]; /* an escape has three times the bytes of U+0080 */
 };
 
-__attribute__((always_inline)) static inline bool
-event_put_word(struct column_vector *v, uint32_t row, const struct word word[WORDS], uint64_t n)
-{
-    uint8_t *to;
-
-    if (n >= WORDS || word[n].bytes == 0)
-        return false;
-    to = column_put_room(v, row, word[n].bytes);
-    if (to != NULL)
-        memcpy(to, &word[n], sizeof *word);
-    return true;
-}
-
 /* Puts one value into the batch's next row. `fields` are those of the step's message. */
 void event_batch_take_step(struct event_batch *b, const struct step *s,
                            const struct event_field *fields);
@@ -121,9 +108,10 @@ void event_batch_add_field(struct event_batch *b, unsigned place);
 /* Fills such columns, and `schema_error`, in the batch's next row from the view's Custom. Returns
  * whether the row also needs its raw body. */
 bool event_batch_put_body(struct event_batch *b);
-/* The same for n rows of vectors, which go to the batch's rows from `row` on. */
-void event_batch_put_bodies(struct event_batch *b, const struct event_vectors *events,
-                            uint32_t from, uint32_t n, uint32_t row);
+/* The same for n rows of vectors, which go to the batch's rows from `row` on. It sets is_changed[]
+ * for the rows with a value that its column cannot hold, and returns whether there is one. */
+bool event_batch_put_bodies(struct event_batch *b, const struct event_vectors *events,
+                            uint32_t from, uint32_t n, uint32_t row, bool *is_changed);
 
 /* The bytes of a text that ASCII does not have. An id also has to be printable, and to have none
  * of the prefixes that end in a colon. */
@@ -136,10 +124,13 @@ static inline mask16 event_unusual_bytes(const uint8_t *text, bool is_id)
 
 static inline bool event_has_unusual_text(const uint8_t *text, size_t bytes, bool is_id)
 {
-    for (size_t at = 0; at < bytes; at += 16)
-        if (bytes16_first(event_unusual_bytes(text + at, is_id)) < MIN(16, bytes - at))
-            return true;
-    return false;
+    mask16 all = { 0 };
+    size_t at = 0;
+
+    for (; at + 16 <= bytes; at += 16)
+        all |= event_unusual_bytes(text + at, is_id);
+    return bytes16_first(all) < 16 ||
+           (at < bytes && bytes16_first(event_unusual_bytes(text + at, is_id)) < bytes - at);
 }
 
 #endif

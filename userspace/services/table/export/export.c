@@ -283,12 +283,21 @@ uint32_t export_fields(const struct export *x)
     return set == (EVENT_ALL_FIELDS | EVENT_ENRICHMENT) ? 0 : set;
 }
 
+/* Do the columns need more of such bodies than vectors have, as text does for a list? */
+static bool needs_events(const struct export *x, const struct schema *s)
+{
+    return s != NULL && ((export_fields(x) ?: UINT32_MAX) & EVENT_BODY) != 0 &&
+           (x->events == NULL || !event_batch_takes_bodies(x->events, s));
+}
+
 uint32_t export_vector_fields(const struct export *x)
 {
+    const sluice_v1_QueryRequest *r = x->request;
     const uint32_t fields = export_fields(x) ?: UINT32_MAX;
     const bool can_write = x->events != NULL || (fields & EVENT_ENRICHMENT) == 0;
+    const bool is_in_vain = r->types_count == 1 && needs_events(x, schemas_of_type(r->types[0]));
 
-    return has_stored_events(x->request) && can_write ? fields : 0;
+    return has_stored_events(r) && can_write && !is_in_vain ? fields : 0;
 }
 
 /* --- batches ---------------------------------------------------------------------------------- */
@@ -335,6 +344,8 @@ static int write_if_full(struct export *x)
 
     if ((x->batch->rows & (x->rows_unseen - 1)) != 0 && !has_grown)
         return 0;
+    if (x->events != NULL)
+        event_batch_set_measured(x->events);
     if (x->batch->rows < scaled(is_arrow ? RECORD_ROWS : GROUP_ROWS) &&
         column_batch_bytes(x->batch) < scaled(bytes_max))
         return 0;
@@ -413,8 +424,22 @@ int export_event(struct export *x, const struct event_out *event,
     return check_added(x, event_batch_add(x->events, event, quote, type_name));
 }
 
+/* How many rows from `from` on can be added at once? A body that is not ordinary ends them. */
+static uint32_t count_usual(const struct export *x, const struct event_vectors *events,
+                            uint32_t from)
+{
+    const uint32_t n = MIN(events->rows - from, x->rows_unseen - x->batch->rows % x->rows_unseen);
+
+    for (uint32_t i = 0; events->schema != NULL && events->rest != NULL && i < n; i++)
+        if ((events->rest[from + i] & EVENT_BODY) != 0)
+            return i;
+    return n;
+}
+
 int export_vectors(struct export *x, const struct event_vectors *events)
 {
+    const bool as_events = needs_events(x, events->schema);
+    struct event_out event;
     struct event_vectors named;
     int e = 0;
 
@@ -423,11 +448,12 @@ int export_vectors(struct export *x, const struct event_vectors *events)
         named.own_name = event_reading_name(&x->columns.reading, events->type, events->own_name);
         events = &named;
     }
-    if (x->options.format == EXPORT_TEXT)
+    if (x->options.format == EXPORT_TEXT && !as_events)
         return rows_vectors(&x->text, events);
-    for (uint32_t from = 0, n; e == 0 && from < events->rows; from += n) {
-        n = MIN(events->rows - from, x->rows_unseen - x->batch->rows % x->rows_unseen);
-        e = check_added(x, event_batch_add_vectors(x->events, events, from, n));
+    for (uint32_t from = 0, n; e == 0 && from < events->rows; from += MAX(n, 1)) {
+        n = as_events ? 0 : count_usual(x, events, from);
+        e = n > 0 ? check_added(x, event_batch_add_vectors(x->events, events, from, n))
+                  : events->event(events, from, &event) ?: export_event(x, &event, NULL);
     }
     return e;
 }
