@@ -316,14 +316,14 @@ static int attempt(struct bars *a)
     return e ?: pieces_narrow(&a->pieces, whole(a)) ?: make(m) ?: check_days(m);
 }
 
-/* Makes the bars of the current piece, which becomes smaller if it has too many. */
+/* Makes the bars of the current piece, which becomes smaller if it has too many bars or cancels. */
 static int make_piece(struct bars *a)
 {
     struct query_result *result = a->making.result;
     const struct query_result before = *result;
     int e = attempt(a);
 
-    while (e == -ERESTART || e == -E2BIG) {
+    while (e == -ERESTART || e == -E2BIG || (e == -EMLINK && a->pieces.piece.n != 1)) {
         *result = before;
         e = e == -ERESTART ? take_table(a) : pieces_divide(&a->pieces, whole(a));
         if (e != 0)

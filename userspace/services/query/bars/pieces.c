@@ -15,8 +15,7 @@
 #define PIECES_USUAL 8u
 #define BARS_CHECKED                                                                               \
     1250000u                 /* by the estimate: a shorter answer is refused before its first bar */
-#define SYMBOLS_GUESS  2048u /* of a query that names none */
-#define GUESS_SLACK    16u /* a query that names none may have so many times the bars of the guess */
+#define SYMBOLS_GUESS  2048u /* at least, for a query that names none */
 #define SURVEY_SYMBOLS 65536u
 #define WANTED_GROWTH  4u
 
@@ -162,48 +161,44 @@ static int begin_with_survey(struct pieces *p, struct making *m)
     return 0;
 }
 
-struct guess {
-    uint64_t events, bars;
-};
-
-/* Guesses the number of bars from the parts' times and sizes, without opening any. */
-static int guess(struct making *m, void *ret)
+/* Guesses the number of bars from the parts' times and sizes, and the symbols of the largest. */
+static int guess(struct making *m, void *ret_bars)
 {
     const struct query *q = &m->query;
-    uint64_t events = 0, first_ns = UINT64_MAX, last_ns = 0;
+    uint64_t events = 0, first_ns = UINT64_MAX, last_ns = 0, symbols = q->symbols ?: SYMBOLS_GUESS;
+    struct part *largest = NULL;
+    struct opened o = { 0 };
+    int e = 0;
 
     for (size_t i = 0; i < m->run.list.n; i++) {
-        const struct part *part = m->run.list.at[i];
+        struct part *part = m->run.list.at[i];
 
         if (!run_wants(&m->run, part))
             continue;
+        largest = largest == NULL || part->events > largest->events ? part : largest;
         events += MIN(part->events, UINT32_MAX);
         first_ns = MIN(first_ns, MAX(part->time_min, q->from_ns));
         last_ns = MAX(last_ns, MIN(part->time_max, q->to_ns));
     }
-    const uint64_t periods = (last_ns - MIN(first_ns, last_ns)) / length_ns(m) + 2;
-
-    *(struct guess *)ret =
-        (struct guess){ events, MIN(events, periods * (q->symbols ?: SYMBOLS_GUESS)) };
-    return 0;
+    if (q->symbols == 0 && events > BARS_FEW && (e = opened_init(&o, &m->run, largest)) == 0)
+        symbols = MAX(symbols, 2ull * o.index->header.symbols);
+    opened_fini(&o);
+    *(uint64_t *)ret_bars =
+        MIN(events, ((last_ns - MIN(first_ns, last_ns)) / length_ns(m) + 2) * symbols);
+    return e == -ENODATA ? 0 : e;
 }
 
 /* A short answer needs no survey. If it turns out to be longer, little work is lost. */
 int pieces_begin(struct pieces *p, struct making *m)
 {
-    const bool has_limit = m->request->limit > 0;
-    struct guess g = { 0 };
-    const int e = making_run(m, &m->query, guess, &g);
+    uint64_t bars = 0;
+    const int e = making_run(m, &m->query, guess, &bars);
 
     if (e != 0)
         return e;
-    if (g.bars > (has_limit              ? size_for_tests() ?: BARS_FEW
-                  : m->query.symbols > 0 ? BARS_USUAL
-                                         : BARS_FEW))
+    if (bars > (m->request->limit > 0 ? size_for_tests() ?: BARS_FEW : BARS_USUAL))
         return begin_with_survey(p, m);
-    reserve(p, has_limit || m->query.symbols > 0
-                   ? g.bars
-                   : MIN(MIN(GUESS_SLACK * g.bars, g.events), BARS_USUAL));
+    reserve(p, bars);
     p->piece.bars_max = p->bars_max;
     return 0;
 }
