@@ -7,8 +7,11 @@
 #include <stdint.h>
 #include <cmocka.h>
 #include <sched.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "base/job/budget.h"
+#include "base/job/spare.h"
 #include "base/thread/thread.h"
 
 static _Atomic uint64_t used;
@@ -138,6 +141,39 @@ static void a_changed_limit_applies_at_once(void **state)
     budget_release(&next);
 }
 
+static size_t take_all_spare_bytes(void)
+{
+    struct buffer b = { 0 };
+    size_t bytes = 0;
+
+    for (spare_fill(&b); b.data != NULL; spare_fill(&b)) {
+        bytes += b.room;
+        buffer_fini(&b);
+    }
+    return bytes;
+}
+
+static void spare_blocks_are_kept_only_while_memory_is_ample(void **state)
+{
+    void *const large = malloc(1u << 20);
+    char *block = spare_grow(NULL, 0, 4);
+
+    budget_set_limit(4ull << 30);
+    spare_free(large);
+    spare_free(malloc(4u << 20));
+    block = spare_grow(strcpy(block, "abc"), 4, 100000);
+    assert_ptr_equal(block, large);
+    assert_string_equal(block, "abc");
+    spare_free(block);
+    for (unsigned i = 0; i < 100; i++)
+        spare_free(malloc(1u << 20));
+    assert_in_range(take_all_spare_bytes(), SPARE_BYTES_MAX - (2u << 20), SPARE_BYTES_MAX);
+    spare_free(malloc(1u << 20));
+    use(3ull << 30);
+    spare_free(malloc(1u << 20));
+    assert_int_equal(take_all_spare_bytes(), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -147,6 +183,7 @@ int main(void)
         cmocka_unit_test_setup(readers_give_up_before_jobs, set_up),
         cmocka_unit_test_setup(a_waiting_reader_is_not_overtaken, set_up),
         cmocka_unit_test_setup(a_changed_limit_applies_at_once, set_up),
+        cmocka_unit_test_setup(spare_blocks_are_kept_only_while_memory_is_ample, set_up),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

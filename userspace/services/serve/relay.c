@@ -5,13 +5,16 @@
 
 #include <sys/param.h>
 
+#include "base/job/spare.h"
+
 #define SLICE_NS_MAX (250 * NS_PER_MS)
 #define WAIT_NS_MIN  (5 * NS_PER_MS)
 
 void relay_fini(struct relay *r)
 {
-    buffer_fini(&r->rows);
-    buffer_fini(&r->ready);
+    spare_free(r->rows.data);
+    spare_free(r->ready.data);
+    r->rows = r->ready = (struct buffer){ 0 };
 }
 
 static void swap(struct relay *r)
@@ -27,6 +30,7 @@ static void swap(struct relay *r)
 
 void relay_begin_slice(struct relay *r, bool may_pass)
 {
+    spare_fill(&r->rows);
     r->may_pass = may_pass;
     r->begun_ns = clock_monotonic_ns();
     r->waited_ns = 0;
@@ -50,6 +54,7 @@ bool relay_pass_full(struct relay *r)
         return false;
     swap(r);
     wake_up(r->task->all->wake);
+    spare_fill(&r->rows);
     return true;
 }
 

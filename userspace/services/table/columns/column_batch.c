@@ -8,29 +8,30 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/job/spare.h"
+
 #define ROOM_MIN 32u
 
-static bool resize(void *array_at, size_t bytes)
+static bool resize(void *array_at, size_t used, size_t bytes)
 {
     void *array;
 
     memcpy(&array, array_at, sizeof array);
-    /* cppcheck-suppress memleakOnRealloc ; `array` is a copy, and the caller keeps its pointer */
-    array = realloc(array, bytes);
+    array = spare_grow(array, array != NULL ? used : 0, bytes);
     if (array != NULL)
         memcpy(array_at, &array, sizeof array);
-    /* cppcheck-suppress memleak ; it was copied into the caller's variable */
     return array != NULL;
 }
 
 static bool grow(struct column_vector *v, uint32_t row)
 {
+    const size_t width = column_width(v->column->type);
     size_t room = MAX(v->room, ROOM_MIN);
 
     while (room <= row)
         room *= 2;
-    if (room > INT32_MAX || !resize(&v->valid, room / 8) ||
-        !resize(&v->values, (room + 1) * column_width(v->column->type)))
+    if (room > INT32_MAX || !resize(&v->valid, v->room / 8, room / 8) ||
+        !resize(&v->values, (v->room + 1) * width, (room + 1) * width))
         return false;
     memset(v->valid + v->room / 8, 0xff, (room - v->room) / 8);
     if (v->room == 0)
@@ -43,7 +44,7 @@ bool column_grow_text(struct column_vector *v, size_t bytes)
 {
     const size_t room = MAX(2 * bytes, ROOM_MIN);
 
-    if (bytes > INT32_MAX || !resize(&v->text, room + COLUMN_SLACK_BYTES)) {
+    if (bytes > INT32_MAX || !resize(&v->text, v->text_room, room + COLUMN_SLACK_BYTES)) {
         v->failed = true;
         return false;
     }
@@ -130,8 +131,8 @@ static void vector_fini(struct column_vector *v)
         vector_fini(&v->child[k]);
     free(v->child);
     free(v->valid);
-    free(v->values);
-    free(v->text);
+    spare_free(v->values);
+    spare_free(v->text);
 }
 
 void column_batch_fini(struct column_batch *b)

@@ -143,8 +143,10 @@ static void prepare_member(struct event_batch *b, const struct step *s)
 int event_batch_open(struct event_batch **ret, const struct column_schema *schema,
                      bool groups_others)
 {
-    struct event_batch *b = calloc(1, sizeof *b);
+    struct event_batch *b = malloc(sizeof *b);
 
+    if (b != NULL) /* a third of a megabyte follows, which is written before it is read */
+        memset(b, 0, offsetof(struct event_batch, view.cell));
     if (b == NULL || column_batch_init(&b->rows, schema) < 0) {
         event_batch_close(b);
         return -ENOMEM;
