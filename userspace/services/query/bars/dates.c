@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/date.h"
+#include "base/protobuf/event_known.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 #include "base/text_fault.h"
@@ -138,32 +139,17 @@ static uint64_t latest_ns(uint64_t bound_ns, uint32_t date)
 
 /* --- queries ---------------------------------------------------------------------------------- */
 
-/* The last number in this field of a message, or 0. */
-static uint64_t number_in(struct wire w, uint32_t wanted)
+uint64_t dates_length_of(const struct event_out *event)
 {
-    uint64_t number = 0;
+    struct wire bar =
+        wire_find(wire_init(event->event, event->event_bytes), sluice_v1_Event_bar_tag);
+    uint64_t number;
     uint32_t field;
-    unsigned type;
-    bool good = true;
 
-    while (good && wire_left(&w) > 0 && wire_tag(&w, &field, &type))
-        good =
-            field == wanted && type == WIRE_VARINT ? wire_varint(&w, &number) : wire_skip(&w, type);
-    return number;
-}
-
-/* Returns 0 if the event is no bar. */
-static uint64_t length_of(const struct event_out *event)
-{
-    struct wire w = wire_init(event->event, event->event_bytes);
-    const uint8_t *detail;
-    uint32_t field, bytes;
-
-    if (number_in(w, sluice_v1_Event_type_tag) != sluice_v1_EventType_BAR)
-        return 0;
-    while (wire_next_bytes(&w, &field, &detail, &bytes))
-        if (field == sluice_v1_Event_bar_tag)
-            return number_in(wire_init(detail, bytes), sluice_v1_Bar_length_ns_tag);
+    /* An event of another type may have a field of the producer with the bar's number. */
+    while (wire_next_varint(&bar, &field, &number))
+        if (field == sluice_v1_Bar_length_ns_tag)
+            return event_is_bar(event->event, event->event_bytes) ? number : 0;
     return 0;
 }
 
@@ -192,7 +178,7 @@ static int is_moved(void *arg, const struct event_out *event)
 {
     const struct search *s = arg;
     struct dates *d = s->dates;
-    const uint64_t length_ns = length_of(event);
+    const uint64_t length_ns = dates_length_of(event);
 
     if (!straddles_range(&d->range, event->time_ns, length_ns))
         return date_moves(d, event->time_ns, length_ns);
@@ -354,7 +340,8 @@ static int matches(void *arg, const struct event_out *event)
     const struct dates *d = arg;
     const bool is_quarter = event->time_ns % QUARTER_NS == 0;
 
-    if (!dates_include(&d->range, event->time_ns, is_quarter ? length_of(event) : 0, d->chosen))
+    if (!dates_include(&d->range, event->time_ns, is_quarter ? dates_length_of(event) : 0,
+                       d->chosen))
         return 0;
     return d->match != NULL ? d->match(d->match_arg, event) : 1;
 }

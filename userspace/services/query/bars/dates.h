@@ -41,6 +41,8 @@ struct dated_range {
 bool dates_are_ambiguous(uint64_t ns, uint64_t length_ns, int64_t offset_s);
 /* The date of a stored bar, or 0 if it does not have whole days or its time tells no date. */
 uint32_t dates_of_bar(uint64_t ns, uint64_t length_ns, int64_t offset_s, enum bars_date chosen);
+/* The length of a stored bar, or 0 for any other event. */
+uint64_t dates_length_of(const struct event_out *event);
 /* Is an event in the range? length_ns is 0 unless it is a stored bar. */
 bool dates_include(const struct dated_range *r, uint64_t ns, uint64_t length_ns,
                    enum bars_date chosen);

@@ -59,7 +59,7 @@ struct moment noted_moment(const struct event_out *event, const struct index_fie
                            enum rank rank);
 
 /* Gets the segment's note, or NULL if its counts show no amendment that the run wants. Unless it
- * may read the segment, it returns 1 in place of a note. It may set *may_hide_trades (changes.h). */
+ * may read the segment, it returns 1 in place of a note. It may set *may_hide_trades. */
 int noted_get(struct run *r, struct part *segment, bool may_read, bool *may_hide_trades,
               struct unpacked **ret);
 

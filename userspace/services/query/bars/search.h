@@ -21,8 +21,8 @@ int search_run(struct parts *p, const struct query *q, struct query_result *resu
 
 struct standing;
 
-/* As query_read(), or as standing_read() unless `layer` is NULL. It keeps to the part of the query's
- * limit that *result has left, and adds its work to that. */
+/* As query_read(), or as standing_read() unless `layer` is NULL. It keeps to the part of the
+ * query's limit that *result has left, and adds its work to that. */
 int search_read(struct standing *layer, struct parts *p, const struct query *q,
                 struct query_reader *to, struct query_result *result);
 

@@ -571,7 +571,8 @@ static int read_bars(struct joining *j)
     m->query.from_ns = j->query.from_ns;
     if (periods_are_days(&m->periods)) /* for bars without a date */
         m->query.to_ns = MAX(m->query.to_ns, m->asked.to_ns);
-    e = e ?: making_run(m, &m->query, narrow, &j->query) ?: search_read(&layer, m->parts, &j->query, &reader, m->result);
+    e = e ?: making_run(m, &m->query, narrow, &j->query)
+            ?: search_read(&layer, m->parts, &j->query, &reader, m->result);
     standing_fini(&layer);
     m->result->has_unread_dates |= j->dates.has_unread;
     return e;

@@ -12,6 +12,7 @@
 #include "base/alloc.h"
 #include "net/trades/trade_exchanges.h"
 #include "proto/event.pb.h"
+#include "query/bars/dates.h"
 #include "query/bars/search.h"
 #include "query/index/format/fields.h"
 
@@ -196,7 +197,7 @@ struct reading {
     struct names series;   /* of struct series */
     struct void_row *last; /* for each series, its last bar so far */
     uint32_t room;
-    uint32_t source_hint, venue_hint;
+    int64_t source, venue_of_source; /* of the last bar without a venue */
 };
 
 struct series {
@@ -204,28 +205,20 @@ struct series {
     uint64_t length_ns;
 };
 
-static uint64_t length_of(struct wire bar)
-{
-    uint64_t number;
-    uint32_t field;
-
-    while (wire_next_varint(&bar, &field, &number))
-        if (field == sluice_v1_Bar_length_ns_tag)
-            return number;
-    return 0;
-}
-
+/* A bar without a venue has that of its source, as in feeds_venue(). */
 static int64_t venue_of(struct reading *r, int64_t source, struct wire bar)
 {
-    struct wire venue = wire_find(bar, sluice_v1_Bar_venue_tag);
+    const struct wire venue = wire_find(bar, sluice_v1_Bar_venue_tag);
 
-    if (wire_left(&venue) == 0) {
-        const char *of_source = trade_source_venue(r->changes->sources.at[source].text);
+    if (wire_left(&venue) > 0)
+        return names_get(&r->venues, 0, venue.at, MIN(wire_left(&venue), NAMES_BYTES_MAX));
+    if (r->source != source) {
+        const char *text = trade_source_venue(r->changes->sources.at[source].text);
 
-        venue = wire_init(of_source, strlen(of_source));
+        r->source = source;
+        r->venue_of_source = names_get(&r->venues, 0, text, strlen(text));
     }
-    return names_get_hinted(&r->venues, &r->venue_hint, 0, venue.at,
-                            MIN(wire_left(&venue), NAMES_BYTES_MAX));
+    return r->venue_of_source;
 }
 
 /* Bars come by time, and those of one time in the order of the log. */
@@ -241,10 +234,9 @@ static int on_bar(void *reading, const struct event_out *event)
     if (wire_left(&bar) == 0)
         return 0;
     index_fields_read(&f, event->event, event->event_bytes);
-    struct series key = { .source = names_get_hinted(&c->sources, &r->source_hint, 0, f.source,
-                                                     f.source_bytes),
+    struct series key = { .source = names_get(&c->sources, 0, f.source, f.source_bytes),
                           .symbol = names_get(&c->symbols, 0, f.symbol, f.symbol_bytes),
-                          .length_ns = length_of(bar) };
+                          .length_ns = dates_length_of(event) };
 
     if (key.source < 0 || key.symbol < 0 || (key.venue = venue_of(r, key.source, bar)) < 0)
         return -ENOMEM;
@@ -264,7 +256,7 @@ static int on_bar(void *reading, const struct event_out *event)
 static int read_suspects(struct parts *p, struct query *q, struct query_result *result,
                          struct changes *c)
 {
-    struct reading r = { .changes = c };
+    struct reading r = { .changes = c, .source = -1 };
     struct query_reader reader = { .each = on_bar, .arg = &r, .fields = EVENT_ALL_FIELDS };
     const int e = search_read(NULL, p, q, &reader, result);
 
