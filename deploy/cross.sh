@@ -52,7 +52,7 @@ fi
 export PKG_CONFIG_LIBDIR=$root/usr/lib/aarch64-linux-gnu/pkgconfig:$root/usr/share/pkgconfig PKG_CONFIG_SYSROOT_DIR=$root
 targets=("$@")
 build=build/release-aarch64
-[ ${#targets[@]} -gt 0 ] || targets=(all "$build/unit/test_hash" "$build/unit/test_quick_json")
+[ ${#targets[@]} -gt 0 ] || targets=(all "$build/unit/test_hash" "$build/unit/test_quick_json" "$build/unit/test_stripe")
 make -s -j"$(nproc)" BUILD=release ARCH=aarch64 CC="clang-22 --target=aarch64-linux-gnu --gcc-toolchain=/usr" SYSROOT="$root" "${targets[@]}"
 [ $# -eq 0 ] || exit 0
 run=(qemu-aarch64-static -L "$root" -E "LD_LIBRARY_PATH=$root/lib/aarch64-linux-gnu:$root/usr/lib/aarch64-linux-gnu")
@@ -63,4 +63,5 @@ for program in sluiced sluice; do
 done
 "${run[@]}" "$build/unit/test_hash" 2>&1 | tail -n 1
 "${run[@]}" "$build/unit/test_quick_json" 2>&1 | tail -n 1
+"${run[@]}" "$build/unit/test_stripe" 2>&1 | tail -n 1
 say "built for arm64: $build"

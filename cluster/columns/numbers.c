@@ -218,20 +218,36 @@ struct numbers numbers_begin(struct stripe_cursor *c)
     return head;
 }
 
-/* Reads all exceptions of the n rows, and completes the codes of those before `end`. */
-static void add_exceptions(struct stripe_cursor *cursor, uint64_t exceptions, unsigned width,
-                           uint32_t n, uint32_t end, uint64_t *code)
+/* Reads all exceptions of the n rows, and completes the codes of those before `end`. Most have one
+ * byte for their row, and one or two for their bits, which are told apart without a branch. */
+static void add_exceptions(struct stripe_cursor *c, uint64_t exceptions, unsigned width, uint32_t n,
+                           uint32_t end, uint64_t *restrict code)
 {
-    struct stripe_cursor c = *cursor; /* a copy stays in registers */
+    const uint8_t *at = c->left.at, *const last = c->left.end;
+    uint64_t row = 0;
 
-    for (uint64_t row = 0; exceptions > 0; exceptions--) {
-        row += stripe_take(&c, n - 1 - row);
-        const uint64_t higher_bits = stripe_take(&c, UINT64_MAX) << width;
+    for (; exceptions > 0 && at < last; exceptions--) {
+        uint64_t higher_bits;
+        uint32_t word;
 
+        memcpy(&word, at, sizeof word);
+        if (__builtin_expect(((word | (word >> 8 & word >> 16)) & 0x80) == 0, 1)) {
+            const uint32_t has_two = word >> 15 & 1;
+
+            row += word & 0x7f;
+            higher_bits = (word >> 8 & 0x7f) | (word >> 9 & 0x3f80 & -has_two);
+            at += 2 + has_two;
+        } else {
+            c->left.at = at;
+            row += stripe_take(c, n);
+            higher_bits = stripe_take(c, UINT64_MAX);
+            at = c->left.at;
+        }
         if (row < end)
-            code[row] |= higher_bits;
+            code[row] |= higher_bits << width;
     }
-    *cursor = c;
+    c->is_bad |= exceptions > 0 || at > last || row >= n;
+    c->left.at = MIN(at, last);
 }
 
 /* The codes are plain, or sums as of get_sums() with a group of zeros in front. The sums of a row
@@ -266,20 +282,24 @@ void numbers_unpack(struct stripe_cursor *c, const struct numbers *head, uint32_
     const uint32_t end = roundup(selected.row[selected.n - 1] + 1u, NUMBERS_GROUP);
     const bool sums_fit =
         form != NUMBERS_RISING_STEPS || head->range < UINT64_MAX / STRIPE_CHUNK_ROWS;
-    const bool is_sparse = selected.n * SPARSE_ONE_IN <= end && sums_fit;
-    alignas(64) uint64_t sums[NUMBERS_GROUP + STRIPE_CHUNK_ROWS];
-    uint64_t *code = is_sparse ? sums + NUMBERS_GROUP : ret;
+    alignas(64) uint64_t room[NUMBERS_GROUP + STRIPE_CHUNK_ROWS]; /* unlike `ret`, it is cached */
+    uint64_t *const code = room + NUMBERS_GROUP;
 
     if (packed == NULL)
         return;
     head->loops->get_codes(packed, end, width, code);
     add_exceptions(c, exceptions, width, n, end, code);
-    if (!is_sparse) {
-        head->loops->get_values(form, head, end, code);
-        return;
+    if (2 * selected.n > end) {
+        head->loops->get_values(form, head, end, code, ret);
+    } else if (SPARSE_ONE_IN * selected.n > end || !sums_fit) {
+        head->loops->get_values(form, head, end, code, code);
+#pragma GCC unroll 4
+        for (uint32_t i = 0; i < selected.n; i++)
+            ret[selected.row[i]] = code[selected.row[i]];
+    } else {
+        memset(room, 0, NUMBERS_GROUP * sizeof *room);
+        if (form != NUMBERS_PLAIN)
+            head->loops->get_sums(form, end, code);
+        get_selected(form, *head, code, selected, ret);
     }
-    memset(sums, 0, NUMBERS_GROUP * sizeof *sums);
-    if (form != NUMBERS_PLAIN)
-        head->loops->get_sums(form, end, code);
-    get_selected(form, *head, code, selected, ret);
 }

@@ -48,9 +48,9 @@ void numbers_unpack(struct stripe_cursor *c, const struct numbers *head, uint32_
 struct numbers_loops {
     bool (*works)(void);
     void (*get_codes)(const uint8_t *from, uint32_t n, unsigned width, uint64_t *ret);
-    /* Turns codes into numbers. */
+    /* Turns codes into numbers. `ret` may be `code`. */
     void (*get_values)(enum numbers_form form, const struct numbers *head, uint32_t n,
-                       uint64_t *code);
+                       const uint64_t *code, uint64_t *ret);
     /* Turns each code into the sum of its step and of those at its place in all earlier groups. */
     void (*get_sums)(enum numbers_form form, uint32_t n, uint64_t *code);
 };

@@ -53,15 +53,15 @@ INLINE lanes add(enum numbers_form form, lanes a, lanes b, uint64_t range)
 /* A number that is out of range becomes the highest, which costs less than a check. Only a forged
  * stripe has one. */
 INLINE void get_values_as(enum numbers_form form, bool shifts, struct numbers head, uint32_t n,
-                          uint64_t *code)
+                          const uint64_t *code, uint64_t *ret)
 {
     const lanes range = (lanes){ 0 } + head.range;
     const lanes shift = (lanes){ 0 } + (unsigned)__builtin_ctzll(head.unit);
     lanes before = { 0 }; /* the sum of all earlier steps, in each lane */
 
 #pragma GCC unroll 2
-    for (lanes *at = (lanes *)code; at < (lanes *)(code + n); at++) {
-        lanes x = step_of(form, *at);
+    for (size_t i = 0; i < n; i += LANES) {
+        lanes x = step_of(form, *(const lanes *)(code + i));
 
         if (form != NUMBERS_PLAIN) {
             x = add(form, x, CARRIED(x, 1), head.range);
@@ -79,19 +79,19 @@ INLINE void get_values_as(enum numbers_form form, bool shifts, struct numbers he
             x <<= shift;
         else
             x *= head.unit;
-        *at = x + head.lowest;
+        *(lanes *)(ret + i) = x + head.lowest;
     }
 }
 
 INLINE void get_values_in(bool shifts, enum numbers_form form, struct numbers head, uint32_t n,
-                          uint64_t *code)
+                          const uint64_t *code, uint64_t *ret)
 {
     if (form == NUMBERS_PLAIN)
-        get_values_as(NUMBERS_PLAIN, shifts, head, n, code);
+        get_values_as(NUMBERS_PLAIN, shifts, head, n, code, ret);
     else if (form == NUMBERS_SIGNED_STEPS)
-        get_values_as(NUMBERS_SIGNED_STEPS, shifts, head, n, code);
+        get_values_as(NUMBERS_SIGNED_STEPS, shifts, head, n, code, ret);
     else
-        get_values_as(NUMBERS_RISING_STEPS, shifts, head, n, code);
+        get_values_as(NUMBERS_RISING_STEPS, shifts, head, n, code, ret);
 }
 
 INLINE void get_sums_as(enum numbers_form form, uint32_t n, uint64_t *code)
@@ -130,12 +130,12 @@ TARGET static void get_codes(const uint8_t *from, uint32_t n, unsigned width, ui
 
 /* Neither AVX2 nor NEON multiplies 64 bits at once, and most units are 1 or 2. */
 TARGET static void get_values(enum numbers_form form, const struct numbers *head, uint32_t n,
-                              uint64_t *code)
+                              const uint64_t *code, uint64_t *ret)
 {
     if ((head->unit & (head->unit - 1)) == 0)
-        get_values_in(true, form, *head, n, code);
+        get_values_in(true, form, *head, n, code, ret);
     else
-        get_values_in(false, form, *head, n, code);
+        get_values_in(false, form, *head, n, code, ret);
 }
 
 TARGET static void get_sums(enum numbers_form form, uint32_t n, uint64_t *code)
