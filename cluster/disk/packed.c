@@ -300,6 +300,26 @@ int packed_read_stripe(struct packed *p, const struct pack_stripe *g, void *buf,
     return pack_stripe_read(p->pack, &from, g, buf, bytes, offset);
 }
 
+static int read_cached(void *arg, void *buf, size_t bytes, uint64_t offset)
+{
+    const struct packed *p = arg;
+    char error[TIERS_ERROR_BYTES];
+
+    if (offset >= p->file.trailer.held_from)
+        return pack_file_read(&p->file, buf, bytes, offset);
+    return given.read_range != NULL && tiers_hole_at(p->pack->range.first) == NULL
+               ? given.read_range(given.arg, p->file.locator, buf, bytes, offset, false, error)
+               : -EINPROGRESS;
+}
+
+int packed_read_cached(const struct packed *p, const struct pack_stripe *g, void *buf, size_t bytes,
+                       uint64_t offset)
+{
+    const struct byte_source from = { read_cached, (void *)p, p->source.bytes, p->source.name };
+
+    return pack_stripe_read(p->pack, &from, g, buf, bytes, offset);
+}
+
 static int compare_spans(const void *a, const void *b)
 {
     const struct pack_span *x = a, *y = b;

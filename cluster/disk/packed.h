@@ -46,6 +46,9 @@ int packed_read_stripe(struct packed *p, const struct pack_stripe *g, void *buf,
 void packed_announce(const struct packed *p, const struct pack_stripe *g, struct pack_span *span,
                      size_t n);
 int packed_stripe_failed(struct packed *p, const struct pack_stripe *g, int e);
+/* As packed_read_stripe(), for any thread. It fails unless the bytes are local or cached. */
+int packed_read_cached(const struct packed *p, const struct pack_stripe *g, void *buf, size_t bytes,
+                       uint64_t offset);
 
 /* The segment's last record that belongs to the log. A cut may have ended a stub before the
  * segment's end, and the two functions below know nothing of the records after that. */

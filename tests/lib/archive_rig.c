@@ -71,8 +71,11 @@ void archive_rig_end(void)
 void archive_rig_begin(void)
 {
     archive_rig_end();
-    tiers_set_access(&(struct tiers_access){
-        .read = on_read, .refused = on_refused, .describe = on_describe, .stripe = on_stripe });
+    tiers_set_access(&(struct tiers_access){ .read = on_read,
+                                             .read_range = on_read,
+                                             .refused = on_refused,
+                                             .describe = on_describe,
+                                             .stripe = on_stripe });
 }
 
 struct entry archive_rig_add(struct event_log *l, const uint8_t *event, size_t bytes)

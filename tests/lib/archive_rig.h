@@ -17,7 +17,7 @@ extern struct archive_rig {
     bool is_bare;      /* new packs get no sections */
     bool uses_stripes; /* in new packs */
     bool is_garbled;   /* in a cache, until a reader refuses it */
-    uint64_t downloads;
+    _Atomic uint64_t downloads;
     uint64_t offered; /* stripes that the writers of packs have got from index files */
     struct buffer *object;
     size_t objects, room;

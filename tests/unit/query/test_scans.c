@@ -22,6 +22,7 @@
 #include "proto/event.pb.h"
 #include "query/answer/answer.h"
 #include "query/bars/standing.h"
+#include "query/engine/filter.h"
 #include "query/engine/symbols.h"
 #include "query/index/make.h"
 #include "query/index/stripes.h"
@@ -379,6 +380,7 @@ static void expect_all_forms_agree(struct rig *r, const struct style *s)
     archive_rig_pack(r->h->dir, list->at[1].first, list->at[list->n - 1].next - 1, SEALED_PACKED);
     assert_true(archive_rig.offered >= list->n);
     vector_rows = 0;
+    archive_rig.is_slow = s->files > 1; /* so tasks find nothing in the cache of the bucket */
     pool_start(3);
     ask_all(r, s, known, false);
     pool_stop();
@@ -449,11 +451,103 @@ static void test_a_pack_takes_the_stripes_of_an_index_up_to_a_damaged_one(void *
         buffer_fini(&known[i]);
 }
 
+/* --- patterns on numbers ---------------------------------------------------------------------- */
+
+/* Each symbol fills several chunks. S0 has one scale, S1 has three, and S2 has extreme numbers. */
+static void write_numbers(struct rig *r)
+{
+    struct event_log l;
+
+    event_log_open(&l, r->h->dir, 16u << 20);
+    for (unsigned n = 1; n <= 9000; n++) {
+        const unsigned symbol = n % 3;
+        const uint64_t far = symbol == 2 ? -below(2) << below(64) : 0;
+        uint8_t event[256], trade[64], *to = event, *end = trade;
+        char text[16];
+
+        end = wire_put_number(end, sluice_v1_Trade_price_tag, below(2200) ^ far);
+        end = wire_put_number(end, sluice_v1_Trade_price_scale_tag, 2 - below(1 + 2 * symbol % 4));
+        end = wire_put_number(end, sluice_v1_Trade_size_tag, below(110) ^ far);
+        end = wire_put_number(end, sluice_v1_Trade_size_scale_tag, below(1 + 2 * symbol * symbol));
+        to = wire_put_number(to, sluice_v1_Event_type_tag, sluice_v1_EventType_TRADE);
+        to = put_text(to, sluice_v1_Event_source_tag, "feed");
+        snprintf(text, sizeof text, "%u", n);
+        to = put_text(to, sluice_v1_Event_id_tag, text);
+        to = wire_put_fixed64(to, sluice_v1_Event_timestamp_ns_tag, START + n * STEP_NS);
+        snprintf(text, sizeof text, "S%u", symbol);
+        to = put_text(to, sluice_v1_Event_symbol_tag, text);
+        to = wire_copy_bytes(to, sluice_v1_Event_trade_tag, trade, (size_t)(end - trade));
+        (void)archive_rig_add(&l, event, (size_t)(to - event));
+    }
+    event_log_close(&l);
+}
+
+/* A scan does not know this function, so the query asks it for each event. */
+static int matches_event(void *matcher, const struct event_out *event)
+{
+    return matcher_matches(matcher, event);
+}
+
+static int add_event_to(void *events, const struct event_out *event)
+{
+    buffer_put(events, event->event, event->event_bytes);
+    return 0;
+}
+
+static const char *any_limit(void)
+{
+    return PICK("0", "1", "-1", "0.995", "1.07", "9.5", "-9.5", "10", "100", "107", "-1000", "1e40",
+                "-1e40", "9223372036854775807", "18446744073709551615", "1e-19");
+}
+
+static void test_a_scan_keeps_the_numbers_that_the_pattern_matches_one_by_one(void **state)
+{
+    struct rig *r = *state;
+    unsigned selective = 0;
+
+    luck.state = 1;
+    write_numbers(r);
+    assert_int_equal(parts_open(&r->parts, r->h->dir, false), 0);
+    for (unsigned i = 0; i < 150; i++) {
+        struct query q = { .from_ns = below(2) * (START + below(3000) * STEP_NS),
+                           .to_ns = UINT64_MAX,
+                           .last = UINT64_MAX,
+                           .symbols = below(2) };
+        char pattern[200], error[MATCHER_ERROR_BYTES];
+        struct buffer events[2] = { { .bytes = 0 } };
+        struct matcher matcher = { 0 };
+        struct query_result result;
+
+        strcpy(q.symbol->text, PICK("S0", "S1", "S2"));
+        snprintf(pattern, sizeof pattern, "{\"%s\":[{\"numeric\":[\"%s\",%s]}%s]%s}",
+                 PICK("price", "size"), PICK("<", "<=", "=", ">=", ">"), any_limit(),
+                 PICK("", "", ",5", ",{\"exists\":false}"),
+                 PICK("", "", "", ",\"sequence\":[{\"exists\":false}]"));
+        assert_int_equal(matcher_init(&matcher, pattern, error), 0);
+        q.match_arg = &matcher;
+        for (unsigned k = 0; k < 2; k++) {
+            q.match = k == 0 ? matches_event : matcher_matches;
+            assert_int_equal(query_events(r->parts, &q, false, 0, (struct query_place){ 0 },
+                                          add_event_to, &events[k], &result),
+                             0);
+        }
+        if (events[0].bytes != events[1].bytes ||
+            (events[0].bytes > 0 && memcmp(events[0].data, events[1].data, events[0].bytes) != 0))
+            fail_msg("a scan gives other events for %s", pattern);
+        selective += result.events > 0 && result.events < 500;
+        buffer_fini(&events[0]);
+        buffer_fini(&events[1]);
+        matcher_fini(&matcher);
+    }
+    assert_true(selective >= 15);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, model_begin, model_end)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_a_scan_keeps_the_numbers_that_the_pattern_matches_one_by_one),
         TEST(test_an_ordinary_feed),
         TEST(test_segments_with_several_stripes_and_a_few_odd_events),
         TEST(test_many_cancels_corrections_sources_and_odd_events),

@@ -120,14 +120,22 @@ static void start_fetchers(struct cache *c, unsigned n)
 static struct piece *piece_find(struct cache *c, const char *object, uint64_t at, uint64_t now_ns)
 {
     const uint64_t key = key_of(object);
+    static thread_local size_t last; /* a scan reads one piece many times, and then the next */
     struct piece *found = NULL;
 
-    for (struct piece *p = c->piece; p < c->piece + c->pieces; p++) {
+    for (size_t i = last % c->pieces, left = c->pieces; left > 0; left--, i++) {
+        i = i < c->pieces ? i : 0;
+        struct piece *p = &c->piece[i];
+
         if (p->key != key || at < p->offset || at >= p->end || strcmp(p->object, object) != 0)
             continue;
+        if (p->state == READY) {
+            last = i;
+            return p;
+        }
         if (p->state == FAILED && now_ns >= p->used_ns + FAILURE_AGE_NS)
             piece_clear(c, p);
-        else if (found == NULL || found->state == FAILED || p->state == READY)
+        else if (found == NULL || found->state == FAILED)
             found = p;
     }
     return found;

@@ -42,9 +42,26 @@ static unsigned keys_of(const struct banded *b)
 
 #define PRICE_BIAS (UINT64_C(1) << 63)
 
+static struct stripe_vector column_of(const struct bands *b, const struct scan *s, unsigned chunk,
+                                      unsigned field)
+{
+    return *scan_column(s, chunk, b->type == sluice_v1_EventType_TRADE ? SCAN_TRADE : SCAN_QUOTE,
+                        field);
+}
+
+static int compare_cuts(const void *a, const void *b)
+{
+    const __int128 x = *(const __int128 *)a, y = *(const __int128 *)b;
+
+    return (x > y) - (x < y);
+}
+
 /* number * unit > cut holds exactly if number > floor(cut / unit). */
 static void scale_cuts(struct banded *b)
 {
+    const __int128 bias = b->is_price ? PRICE_BIAS : 0;
+
+    qsort(b->cut, b->cuts, sizeof *b->cut, compare_cuts);
     for (unsigned scale = 0; scale <= DECIMAL_SCALE_MAX; scale++) {
         const __int128 unit = decimal_power(DECIMAL_SCALE_MAX - scale);
         struct scaled_cuts *to = &b->at_scale[scale];
@@ -52,13 +69,28 @@ static void scale_cuts(struct banded *b)
         memset(to->cut, 0xff, sizeof to->cut);
         for (unsigned c = 0; c < b->cuts; c++) {
             const __int128 cut = b->cut[c] / unit - (b->cut[c] % unit < 0);
-            const __int128 bias = b->is_price ? PRICE_BIAS : 0;
 
-            to->below += cut < -bias;
-            if (cut >= -bias && cut < UINT64_MAX - bias)
-                to->cut[c] = (uint64_t)(cut + bias);
+            if (cut < -bias)
+                to->below++;
+            else if (cut < UINT64_MAX - bias)
+                to->cut[c - to->below] = (uint64_t)(cut + bias);
         }
     }
+}
+
+INLINE uint64_t biased(bool is_price, uint64_t wire)
+{
+    return is_price ? (uint64_t)wire_unzigzag(wire) + PRICE_BIAS : wire;
+}
+
+INLINE unsigned band_of(const struct scaled_cuts *at, unsigned cuts, uint64_t n)
+{
+    unsigned band = at->below;
+
+#pragma GCC unroll 2
+    for (unsigned c = 0; c < cuts; c++)
+        band += n > at->cut[c];
+    return band;
 }
 
 /* The usual values of is_price and cuts come as constants, for loops of their own. */
@@ -70,17 +102,76 @@ INLINE void find_of_member(const struct banded *b, bool is_price, unsigned cuts,
 
     for (const uint16_t *row = selected.row; row < selected.row + selected.n; row++) {
         const uint64_t wire = stripe_value(&number, *row);
-        const uint64_t n = is_price ? (uint64_t)wire_unzigzag(wire) + PRICE_BIAS : wire;
         /* A row with a higher scale is not plain. */
         const struct scaled_cuts *at =
             &b->at_scale[MIN(stripe_value(&scale, *row), DECIMAL_SCALE_MAX)];
-        uint64_t band = at->below;
 
-#pragma GCC unroll 2
-        for (unsigned c = 0; c < cuts; c++)
-            band += n > at->cut[c];
-        ret[*row] = ret[*row] * keys + 2 * band + (wire == 0);
+        ret[*row] = ret[*row] * keys + 2 * band_of(at, cuts, biased(is_price, wire)) + (wire == 0);
     }
+}
+
+/* The numbers after `above`, of which there are `n`. */
+struct interval {
+    uint64_t above, n;
+};
+
+/* The positive numbers of a band at one scale. */
+static struct interval interval_of(const struct banded *b, unsigned band, unsigned scale)
+{
+    const struct scaled_cuts *at = &b->at_scale[scale];
+
+    if (band < at->below)
+        return (struct interval){ 0 };
+    const unsigned c = band - at->below;
+    const uint64_t above = MAX(c > 0 ? at->cut[c - 1] : 0, biased(b->is_price, 0));
+    const uint64_t last = c < BANDS_CUTS_MAX ? at->cut[c] : UINT64_MAX;
+
+    return (struct interval){ above, MAX(last, above) - above };
+}
+
+/* Most rows of a selective pattern cost no more than this loop. */
+INLINE uint32_t select_outside(bool is_price, const struct interval *of_scale,
+                               const uint64_t *scale, const uint64_t *number,
+                               struct stripe_selection from, uint16_t *to)
+{
+    uint32_t n = 0;
+
+#pragma GCC unroll 8
+    for (uint32_t i = 0; i < from.n; i++) {
+        const uint16_t row = from.row[i];
+        const struct interval in = of_scale[scale != NULL ? scale[row] : 0];
+
+        if (__builtin_expect(biased(is_price, number[row]) - (in.above + 1) >= in.n, 0))
+            to[n++] = row;
+    }
+    return n;
+}
+
+struct stripe_selection bands_skip_alike(const struct bands *bands, const struct scan *s,
+                                         unsigned chunk, struct stripe_selection selected,
+                                         uint16_t *room)
+{
+    const struct banded *b = bands->of;
+    const struct stripe_vector number = column_of(bands, s, chunk, b->field);
+    const struct stripe_vector scale = column_of(bands, s, chunk, b->scale_field);
+    struct interval in[DECIMAL_SCALE_MAX + 1];
+    uint32_t n;
+
+    if (bands->n != 1 || b->of != NULL || number.mask == 0 || number.value[*selected.row] == 0 ||
+        scale.highest > DECIMAL_SCALE_MAX)
+        return selected;
+    const unsigned band = band_of(&b->at_scale[stripe_value(&scale, *selected.row)], b->cuts,
+                                  biased(b->is_price, number.value[*selected.row]));
+
+    for (unsigned i = 0; i <= scale.highest; i++)
+        in[i] = interval_of(b, band, i);
+    if (scale.mask != 0)
+        n = select_outside(b->is_price, in, scale.value, number.value, selected, room);
+    else if (b->is_price)
+        n = select_outside(true, &in[scale.highest], NULL, number.value, selected, room);
+    else
+        n = select_outside(false, &in[scale.highest], NULL, number.value, selected, room);
+    return (struct stripe_selection){ room, n };
 }
 
 /* --- the fields of a schema ------------------------------------------------------------------- */
@@ -288,14 +379,12 @@ void bands_init(struct bands *ret, const struct pattern *p, uint32_t fields, uin
 void bands_find(const struct bands *bands, const struct scan *s, unsigned chunk,
                 struct stripe_selection selected, uint64_t ret[STRIPE_CHUNK_ROWS])
 {
-    const enum scan_message message =
-        bands->type == sluice_v1_EventType_TRADE ? SCAN_TRADE : SCAN_QUOTE;
-
     assert(bands->n > 0 && bands->type == s->stripe->chunk[chunk].type);
-    memset(ret, 0, s->stripe->chunk[chunk].rows * sizeof *ret);
+    for (uint32_t i = 0; i < selected.n; i++)
+        ret[selected.row[i]] = 0;
     for (const struct banded *b = bands->of; b < bands->of + bands->n; b++) {
-        const struct stripe_vector number = *scan_column(s, chunk, message, b->field);
-        const struct stripe_vector scale = *scan_column(s, chunk, message, b->scale_field);
+        const struct stripe_vector number = column_of(bands, s, chunk, b->field);
+        const struct stripe_vector scale = column_of(bands, s, chunk, b->scale_field);
 
         if (b->of != NULL)
             find_of_field(b, s, chunk, selected, ret);

@@ -29,7 +29,7 @@ struct bands {
         /* A band ends with each. They are units of 10^-18, or for `of` the ranks of bands.c. */
         __int128 cut[BANDS_CUTS_MAX];
         /* Of a trade or quote: the cuts in the units of each scale, with prices raised by 2^63.
-         * Those that are below every number are only counted, and unused ones are UINT64_MAX. */
+         * Those that are below every number are only counted. The others rise, up to UINT64_MAX. */
         struct scaled_cuts {
             uint64_t cut[BANDS_CUTS_MAX];
             unsigned below;
@@ -46,5 +46,10 @@ bool bands_stand_for(const struct bands *b, const struct pattern *p, const struc
 /* Gives each selected plain row of a chunk a key, which tells the bands of all its numbers. */
 void bands_find(const struct bands *b, const struct scan *s, unsigned chunk,
                 struct stripe_selection selected, uint64_t ret[STRIPE_CHUNK_ROWS]);
+/* Deselects the plain rows that have the key of the first one, as far as one comparison for each
+ * row can tell. `room` may be selected.row. */
+struct stripe_selection bands_skip_alike(const struct bands *b, const struct scan *s,
+                                         unsigned chunk, struct stripe_selection selected,
+                                         uint16_t *room);
 
 #endif

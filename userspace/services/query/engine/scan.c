@@ -70,12 +70,36 @@ static void find_columns(struct scan *s)
             s->column[message_of(t->column[c].detail)][t->column[c].field] = (uint8_t)c;
 }
 
+/* The first 8 bytes of a text as a number that sorts like them. All 8 are readable. */
+static inline uint64_t prefix_of(const void *text, size_t bytes)
+{
+    uint64_t word;
+
+    memcpy(&word, text, sizeof word);
+    return __builtin_bswap64(word) & ~(bytes < sizeof word ? UINT64_MAX >> 8 * bytes : 0);
+}
+
+/* As stripe_compare_symbol(), for a name that is filled up with zeros. */
+static inline int compare_name(const struct stripe_symbol *symbol, const struct query_name *name)
+{
+    const uint64_t a = prefix_of(symbol->text, symbol->bytes), b = prefix_of(name->text, 8);
+
+    return a != b ? (a < b ? -1 : 1)
+                  : stripe_compare_symbol(symbol, name->text, strlen(name->text));
+}
+
+static void watch(struct scanning *g, uint32_t symbol)
+{
+    g->is_watched[symbol] = true;
+    g->watched_first = MIN(g->watched_first, symbol);
+    g->watched_last = MAX(g->watched_last, symbol);
+}
+
 /* A watch list is sorted like the stripe's symbols, so one pass over both finds those in common. */
 static int find_watched(struct scanning *g)
 {
     const struct stripe *t = g->scan->stripe;
     const struct query_name *name = query_symbols(g->query), *end = name + g->query->symbols;
-    const bool is_sorted = query_has_watch_list(g->query);
 
     g->watched_first = name == end ? 0 : UINT32_MAX;
     g->watched_last = name == end ? UINT32_MAX : 0;
@@ -83,7 +107,7 @@ static int find_watched(struct scanning *g)
         return 0;
     if ((g->is_watched = calloc(t->symbols + 1, 1)) == NULL)
         return -ENOMEM;
-    if (is_sorted && g->scan->wish.takes_range) {
+    if (query_has_watch_list(g->query) && g->scan->wish.takes_range) {
         const uint32_t first = stripe_find_symbol(t, name->text, strlen(name->text));
         const uint32_t behind = stripe_find_symbol(t, end[-1].text, strlen(end[-1].text) + 1);
 
@@ -92,20 +116,20 @@ static int find_watched(struct scanning *g)
         g->watched_last = MAX(behind, 1) - 1;
         return 0;
     }
-    for (uint32_t at = 0; name < end && at < t->symbols; name++) {
+    for (; !query_has_watch_list(g->query) && name < end; name++) {
         const size_t bytes = strlen(name->text);
-        uint32_t i = is_sorted ? at : stripe_find_symbol(t, name->text, bytes);
+        const uint32_t i = stripe_find_symbol(t, name->text, bytes);
+
+        if (i < t->symbols && stripe_compare_symbol(&t->symbol[i], name->text, bytes) == 0)
+            watch(g, i);
+    }
+    for (uint32_t i = 0; name < end && i < t->symbols; name++) {
         int order = 1;
 
-        while (i < t->symbols &&
-               (order = stripe_compare_symbol(&t->symbol[i], name->text, bytes)) < 0)
+        while (i < t->symbols && (order = compare_name(&t->symbol[i], name)) < 0)
             i++;
-        if (order == 0) {
-            g->is_watched[i] = true;
-            g->watched_first = MIN(g->watched_first, i);
-            g->watched_last = MAX(g->watched_last, i);
-        }
-        at = is_sorted ? i : 0;
+        if (order == 0)
+            watch(g, i++);
     }
     return 0;
 }
@@ -241,27 +265,32 @@ static void select_runs(struct scanning *g, uint8_t chunk)
 {
     typedef uint16_t rows8 __attribute__((vector_size(16), aligned(2), may_alias));
     const struct stripe_chunk *c = &g->scan->stripe->chunk[chunk];
-    const struct stripe_run *const end = c->run + c->runs;
+    const struct stripe_run *at = c->run, *end = at + c->runs;
     const uint8_t *const is_watched = g->is_watched;
     struct scan_selection *to = &g->rows;
     uint32_t n = 0;
 
-    for (const struct stripe_run *at = c->run; at < end; at++) {
+    while (at < end && at->symbol < g->watched_first)
+        at++;
+    for (; at < end && at->symbol <= g->watched_last; at++) {
         const struct stripe_run run = *at;
-        const uint32_t rows = is_watched != NULL ? is_watched[run.symbol] * run.rows : run.rows;
-        uint16_t i = 0;
+        const size_t rows = is_watched != NULL ? is_watched[run.symbol] * run.rows : run.rows;
+        size_t i = 0;
 
         do {
             rows8 *symbol = (rows8 *)&to->symbol[run.first + i], *row = (rows8 *)&to->room[n + i];
 
             symbol[0] = symbol[1] = (rows8){ 0 } + run.symbol;
-            row[0] = (rows8){ 0, 1, 2, 3, 4, 5, 6, 7 } + (uint16_t)(run.first + i);
-            row[1] = row[0] + 8;
+            if (is_watched != NULL) {
+                row[0] = (rows8){ 0, 1, 2, 3, 4, 5, 6, 7 } + (uint16_t)(run.first + i);
+                row[1] = row[0] + 8;
+            }
         } while ((i += 16) < rows);
         n += rows;
     }
     to->chunk = chunk;
-    to->selected = (struct stripe_selection){ to->room, n };
+    to->selected =
+        is_watched != NULL ? (struct stripe_selection){ to->room, n } : stripe_all_rows(n);
 }
 
 static int load(struct scanning *g, uint64_t fields)
@@ -292,10 +321,10 @@ static int select_range(struct scanning *g, unsigned column, uint64_t from, uint
     const struct stripe_vector v = g->scan->vector[rows->chunk][column];
 
     for (uint32_t i = 0, all = rows->selected.n; i < all; i++) {
-        rows->room[n] = rows->room[i];
+        rows->room[n] = rows->selected.row[i];
         n += stripe_value(&v, rows->room[n]) - from < to - from;
     }
-    rows->selected.n = n;
+    rows->selected = (struct stripe_selection){ rows->room, n };
     return 0;
 }
 
@@ -469,9 +498,11 @@ static int add_rows(struct scanning *g, const struct stripe_chunk *c)
     list_rows(g, row);
     if ((n = keep_visible(g, row, rows->selected.n, are_plain)) < 0)
         return n;
-    for (int i = 0; (uint32_t)n < rows->selected.n && i < n; i++)
-        rows->room[i] = row[i].row;
-    rows->selected.n = (uint32_t)n;
+    if ((uint32_t)n < rows->selected.n) {
+        for (int i = 0; i < n; i++)
+            rows->room[i] = row[i].row;
+        rows->selected = (struct stripe_selection){ rows->room, (uint32_t)n };
+    }
     s->rows += (uint32_t)n;
     return 0;
 }
@@ -673,6 +704,21 @@ void scan_clear(struct scan *s, bool all)
         buffer_fini(&s->made);
     }
     s->is_short = s->is_cut = false;
+}
+
+void scan_forget_query(struct scan *s)
+{
+    verdicts_close(s->verdicts);
+    buffer_fini(&s->event);
+    buffer_fini(&s->made);
+    free(s->enrichment);
+    if (s->schema != NULL) {
+        scan_gathered_free(s->gathered);
+        s->gathered = NULL;
+    }
+    s->verdicts = NULL;
+    s->enrichment = NULL;
+    s->schema = NULL;
 }
 
 void scan_free_columns(struct scan *s)

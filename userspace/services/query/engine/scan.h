@@ -92,17 +92,19 @@ struct scan {
     struct scan_gathered *gathered;
     struct enrichment_rows *enrichment;
     const struct scan_row *vector_row; /* the first one of the vectors that its reader has now */
-    struct scan *next;                 /* these two: for scans.c */
-    bool is_ahead;
+    struct scan *next;                 /* these three: for scans.c */
+    bool is_ahead, has_failed_ahead;
 };
 
-/* These three are for scans.c. A scan begins as zeros, and gets a part, a wish and an input. */
+/* These four are for scans.c. A scan begins as zeros, and gets a part, a wish and an input. */
 void scan_run(struct scan *s);
 /* For a stripe in the bucket: reads its directory, and begins the downloads of the wanted chunks.
  * scan_run() meets any error again. */
 void scan_announce(struct scan *s);
 /* Forgets the stripe. With `all`, it also frees the memory that it would use again. */
 void scan_clear(struct scan *s, bool all);
+/* After that: frees the memory that no other query can use. */
+void scan_forget_query(struct scan *s);
 
 /* Frees all but its rows and its directory. */
 void scan_free_columns(struct scan *s);

@@ -1,6 +1,8 @@
 /*
- * scans.c - see scans.h. A scan that was begun ahead is in the pool's queue, or in the list
- * `announced` if it has to wait for the bucket, which no task may. Then it moves to `ready`.
+ * scans.c - see scans.h. A scan that was begun ahead is in the pool's queue, and then moves to
+ * `ready`. One of a stripe in the bucket is first in the list `announced`, while its bytes are
+ * downloaded. No task may wait for them, so it returns to that list if they are not cached yet, and
+ * the query's thread runs it.
  */
 #include "query/engine/scans.h"
 
@@ -9,6 +11,34 @@
 #include <sys/param.h>
 
 #include "base/job/budget.h"
+
+/* A new scan has a page fault for every few hundred values, so a few stay for the next query. */
+#define IDLE_MAX        (SCANS_AHEAD_RESERVED + 2)
+#define IDLE_FREE_BYTES (1u << 30) /* that the node has beside them */
+
+static struct scan *_Atomic idle[IDLE_MAX];
+
+static struct scan *new_scan(void)
+{
+    struct scan *s = NULL;
+
+    for (unsigned i = 0; s == NULL && i < IDLE_MAX; i++)
+        s = atomic_exchange(&idle[i], NULL);
+    return s ?: calloc(1, sizeof *s);
+}
+
+static void retire(struct scan *s)
+{
+    if (!budget_is_tight() && !budget_is_spent(IDLE_FREE_BYTES) && s->reader != NULL &&
+        stripe_reader_bytes(s->reader) <= SCAN_BYTES) {
+        scan_forget_query(s);
+        for (unsigned i = 0; s != NULL && i < IDLE_MAX; i++)
+            s = atomic_exchange(&idle[i], s);
+    }
+    if (s != NULL)
+        scan_clear(s, true);
+    free(s);
+}
 
 static bool is_of(const struct scan *s, const struct part *stripe)
 {
@@ -40,7 +70,7 @@ static struct scan *unlink_scan(struct scan **at)
 
 void scans_put(struct scans *c, struct scan *s)
 {
-    const bool is_spare = !s->is_short;
+    const bool is_spare = !s->is_short && s->error == 0;
 
     scan_clear(s, !is_spare);
     if (is_spare)
@@ -60,14 +90,14 @@ static void run_task(void *scans, unsigned slot)
 static struct scan *begin(struct scans *c, struct run *r, struct part *stripe,
                           const struct scan_wish *w)
 {
-    struct scan *s = unlink_scan(&c->spare) ?: calloc(1, sizeof *s);
+    struct scan *s = unlink_scan(&c->spare) ?: new_scan();
 
     if (s == NULL)
         return NULL;
     atomic_fetch_add(&stripe->users, 1);
     s->part = stripe;
     s->wish = *w;
-    s->is_ahead = false;
+    s->is_ahead = s->has_failed_ahead = false;
     s->error = stripe_input_open(&s->input, r, stripe, &c->file);
     return s;
 }
@@ -92,8 +122,15 @@ static void take_task(struct scans *c, struct run *r)
 {
     struct scan *s = c->running[pool_take(&c->queue)];
     struct part *rotten = r->rotten;
+    const bool reads_cache = s->input.source == &s->input.of_cache;
 
-    if (s->error == 0 && complete(s, r) == 0) {
+    if (reads_cache)
+        s->input.source = &s->input.of_pack.source;
+    if (reads_cache && s->error < 0) {
+        s->error = 0;
+        s->has_failed_ahead = true;
+        push(&c->announced, s);
+    } else if (s->error == 0 && complete(s, r) == 0) {
         push(&c->ready, s);
     } else {
         c->ahead--;
@@ -110,6 +147,34 @@ static bool is_running(const struct scans *c, const struct part *stripe)
     return false;
 }
 
+static void give_task(struct scans *c, struct scan *s)
+{
+    c->running[pool_slot(&c->queue)] = s;
+    pool_give(&c->queue);
+}
+
+/* Lets the pool try the scans that were announced first. */
+static void try_announced(struct scans *c)
+{
+    while (c->queue.slots > 1 && !pool_is_full(&c->queue)) {
+        struct scan **oldest = NULL;
+
+        for (struct scan **at = &c->announced; *at != NULL; at = &(*at)->next)
+            if (!(*at)->has_failed_ahead && !(*at)->part->is_transcoded)
+                oldest = at;
+        if (oldest == NULL)
+            return;
+        (*oldest)->input.source = &(*oldest)->input.of_cache;
+        give_task(c, unlink_scan(oldest));
+    }
+}
+
+static bool may_run_ahead(const struct scans *c)
+{
+    return c->queue.slots > 1 && c->ahead < c->queue.slots &&
+           (c->ahead < SCANS_AHEAD_RESERVED || !budget_is_spent(SCANS_AHEAD_MAX * SCAN_BYTES));
+}
+
 bool scans_prepare(struct scans *c, struct run *r, struct part *stripe, const struct scan_wish *w)
 {
     const bool is_cold = stripe->segment.tier == SEALED_COLD;
@@ -121,7 +186,7 @@ bool scans_prepare(struct scans *c, struct run *r, struct part *stripe, const st
         return true;
     if (c->queue.tasks == 0)
         pool_queue_init(&c->queue, budget_is_tight() ? 1 : SCANS_AHEAD_MAX, run_task, c);
-    if (is_cold ? c->ahead >= SCANS_COLD_MAX : c->queue.slots == 1 || c->ahead >= c->queue.slots)
+    if (is_cold ? c->ahead >= SCANS_COLD_MAX : !may_run_ahead(c))
         return false;
     if ((s = begin(c, r, stripe, w)) == NULL)
         return false;
@@ -136,8 +201,7 @@ bool scans_prepare(struct scans *c, struct run *r, struct part *stripe, const st
         scan_announce(s);
         push(&c->announced, s);
     } else {
-        c->running[pool_slot(&c->queue)] = s;
-        pool_give(&c->queue);
+        give_task(c, s);
     }
     return true;
 }
@@ -150,6 +214,7 @@ int scans_take(struct scans *c, struct run *r, struct part *stripe, const struct
 
     if (e < 0)
         return e;
+    try_announced(c);
     while (is_running(c, stripe))
         take_task(c, r);
     if ((s = unlink_scan(find(&c->ready, stripe))) == NULL) {
@@ -185,8 +250,8 @@ static void free_spares(struct scans *c, unsigned kept)
 
     for (; *rest != NULL && kept > 0; kept--)
         rest = &(*rest)->next;
-    for (struct scan *s; (s = unlink_scan(rest)) != NULL; free(s))
-        scan_clear(s, true);
+    while (*rest != NULL)
+        retire(unlink_scan(rest));
 }
 
 void scans_rest(struct scans *c, struct run *r, bool keeps)
@@ -200,7 +265,7 @@ void scans_rest(struct scans *c, struct run *r, bool keeps)
     drop_all(c, &c->announced);
     if (!keeps)
         drop_all(c, &c->ready);
-    free_spares(c, budget_is_tight() ? 0 : SCANS_AHEAD_MAX + 1);
+    free_spares(c, budget_is_tight() ? 0 : SCANS_AHEAD_RESERVED + 2);
     stripe_file_put(c->file);
     c->file = NULL;
 }

@@ -3,7 +3,8 @@
  * unfinished ones from one slice of an answer to the next.
  *
  * Thread:  that of the query. No task runs after scans_rest().
- * Memory:  up to SCANS_AHEAD_MAX scans beside those that the query has taken.
+ * Memory:  up to SCANS_AHEAD_MAX scans beside those that the query has taken. A node with plenty of
+ *          memory keeps five more between queries.
  * Errors:  as query.h.
  */
 #ifndef SLUICE_STORE_QUERY_SCANS_H
@@ -12,8 +13,12 @@
 #include "base/job/pool.h"
 #include "query/engine/scan.h"
 
-#define SCANS_AHEAD_MAX 3u
-#define SCANS_COLD_MAX  8u /* whose downloads have begun */
+/* A query has two scans under way for each thread of the pool. Those beyond the ones for which it
+ * has reserved memory begin only while the node has plenty. */
+#define SCANS_AHEAD_MAX      POOL_SLOTS_MAX
+#define SCANS_AHEAD_RESERVED 3u
+#define SCAN_BYTES           (3u << 20) /* of a usual one */
+#define SCANS_COLD_MAX       8u         /* whose downloads have begun */
 
 /* It begins as zeros. Its wishes may differ only by ranges of time that shrink. */
 struct scans {

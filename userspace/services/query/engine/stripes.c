@@ -258,6 +258,13 @@ int stripes_list(struct run *r, struct part *part, struct part_list *ret)
 
 /* --- reading ---------------------------------------------------------------------------------- */
 
+static int read_cached(void *stripe, void *buf, size_t bytes, uint64_t offset)
+{
+    const struct sealed_stripe *s = stripe;
+
+    return packed_read_cached(s->packed, s->stripe, buf, bytes, offset);
+}
+
 /* The pack may have been replaced since the list by one with other stripes. */
 static int open_in_pack(struct stripe_input *in, struct run *r)
 {
@@ -281,6 +288,8 @@ static int open_in_pack(struct stripe_input *in, struct run *r)
         return 0;
     in->row = row_of(g);
     in->source = &in->of_pack.source;
+    in->of_cache =
+        (struct byte_source){ read_cached, &in->of_pack, g->extent.bytes, p->source.name };
     return sealed_stripe_init(&in->of_pack, p, g);
 }
 

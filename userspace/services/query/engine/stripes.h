@@ -2,7 +2,8 @@
  * stripes.h - the stripes of a segment as parts (parts.h), and their bytes, whether they are in its
  * index file, in a local pack, in the bucket, or have to be transcoded (transcode.h).
  *
- * Thread:  that of the query. A task of the pool may use an input that is not cold.
+ * Thread:  that of the query. A task of the pool may use an input that is not cold, or its
+ *          source `of_cache`.
  * Memory:  the directories of stripes are kept in store/unpacked.h.
  * Errors:  as frames.h.
  */
@@ -27,6 +28,7 @@ struct stripe_input {
     struct stripe_file *file;
     const struct byte_source *source; /* after stripe_input_directory() */
     bool is_cold;
+    struct byte_source of_cache; /* of a cold stripe that is not transcoded; a task may read it */
     struct index_stripe_source of_index;
     struct sealed_stripe of_pack;
     struct unpacked *transcoded;

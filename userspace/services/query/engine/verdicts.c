@@ -29,7 +29,7 @@ struct known_verdict {
 struct verdicts {
     struct buffer context, next_context;
     uint32_t generation;
-    struct known_verdict slot[1u << SLOT_BITS];
+    struct known_verdict *slot; /* NULL until keys are not small */
     uint32_t small_generation;
     uint8_t small[SMALL_KEYS];   /* by the only key, if that is below this limit; 0: not known */
     const struct schema *schema; /* of the type of `bands`, or NULL */
@@ -43,8 +43,11 @@ struct keys {
     const uint64_t *value[KEYS_MAX]; /* the first ones */
     unsigned n;
     bool are_small;
+    bool has_bands; /* as the last key, whose values bands_find() has yet to fill in */
     bool has_texts; /* whose values mean something else in the next chunk */
 };
+
+static bool is_small(const struct keys *keys) { return keys->n == 1 && keys->are_small; }
 
 uint32_t verdicts_fields(const struct query *q)
 {
@@ -60,15 +63,16 @@ void verdicts_close(struct verdicts *v)
         return;
     buffer_fini(&v->context);
     buffer_fini(&v->next_context);
+    free(v->slot);
     free(v);
 }
 
-static void add_key(struct keys *keys, const uint64_t *value, bool is_small)
+static void add_key(struct keys *keys, const uint64_t *value, bool are_small)
 {
     if (keys->n < KEYS_MAX)
         keys->value[keys->n] = value;
     keys->n++;
-    keys->are_small &= is_small;
+    keys->are_small &= are_small;
 }
 
 static void add_column(struct buffer *context, struct keys *keys, const struct stripe_column *c,
@@ -152,12 +156,11 @@ static void add_columns(struct buffer *context, struct keys *keys, const struct 
         add_column(context, keys, &s->stripe->column[STRIPE_TIME], &s->vector[chunk][STRIPE_TIME]);
 }
 
-/* Bands take the place of the numbers, unless those are as quick. */
-static int find_keys(struct verdicts *v, const struct scan *s, const struct scan_selection *rows,
-                     uint32_t fields, struct keys *ret)
+/* Bands take the place of the numbers. */
+static int find_keys(struct verdicts *v, const struct scan *s, unsigned chunk, uint32_t fields,
+                     struct keys *ret)
 {
     const struct schema *schema = s->schema;
-    const unsigned chunk = rows->chunk;
     const struct matcher *m = s->wish.query->match_arg;
     struct buffer context = v->next_context;
     const uint8_t type = s->stripe->chunk[chunk].type;
@@ -167,15 +170,15 @@ static int find_keys(struct verdicts *v, const struct scan *s, const struct scan
         v->schema = schema;
         v->generation++;
     }
-    add_columns(&context, ret, s, chunk, fields, NULL);
-    if ((ret->n > 1 || !ret->are_small) && v->bands.n > 0) {
-        add_columns(&context, ret, s, chunk, fields, &v->bands);
-        bands_find(&v->bands, s, chunk, rows->selected, v->band);
+    add_columns(&context, ret, s, chunk, fields, v->bands.n > 0 ? &v->bands : NULL);
+    ret->has_bands = v->bands.n > 0;
+    if (ret->has_bands)
         add_key(ret, v->band, v->bands.keys <= SMALL_KEYS);
-    }
     v->next_context = v->context;
     v->context = context;
-    if (context.failed)
+    if (v->slot == NULL && !is_small(ret))
+        v->slot = calloc(1u << SLOT_BITS, sizeof *v->slot);
+    if (context.failed || (v->slot == NULL && !is_small(ret)))
         return -ENOMEM;
     if (ret->has_texts || context.bytes != v->next_context.bytes ||
         memcmp(context.data, v->next_context.data, context.bytes) != 0)
@@ -218,7 +221,7 @@ static inline int judge(const struct judging *j, uint32_t row)
     uint64_t key[KEYS_MAX] = { 0 }, hash = 0;
     int flag;
 
-    if (keys->n == 1 && keys->are_small) {
+    if (is_small(keys)) {
         uint8_t *known = &v->small[keys->value[0][row]];
 
         if (*known == 0 && (flag = ask(j, row)) != 0)
@@ -238,39 +241,48 @@ static inline int judge(const struct judging *j, uint32_t row)
     return known->flag;
 }
 
-/* Copies the rows whose small key is not known to fail. Most rows of a selective pattern cost no
- * more than this loop. */
-static struct stripe_selection sift(const uint8_t *verdict, const uint64_t *key,
-                                    struct stripe_selection from, uint16_t *to)
+/* Deselects the rows whose small key is known to fail. */
+static struct stripe_selection skip_failed(const uint8_t *verdict, const uint64_t *key,
+                                           struct stripe_selection from, uint16_t *room)
 {
-    size_t n = 0;
+    uint32_t n = 0;
 
 #pragma GCC unroll 8
-    for (uint32_t i = 0; i < from.n; i++) {
-        const uint16_t row = from.row[i];
-
-        to[n] = row;
-        n += verdict[key[row]] < ROW_MATCHES_NOT;
-    }
-    return (struct stripe_selection){ to, (uint32_t)n };
+    for (uint32_t i = 0; i < from.n; i++)
+        if (__builtin_expect(verdict[key[from.row[i]]] != ROW_MATCHES_NOT, 0))
+            room[n++] = from.row[i];
+    return (struct stripe_selection){ room, n };
 }
 
 /* Judges rows that share a generation, and copies those that stay. Returns their number, or an
- * error. `to` may be in front of from.row in the same array. */
+ * error. `to` may be in front of from.row in the same array.
+ *
+ * If the first row fails, the pattern is probably selective, and most rows are like that one. */
 static int judge_rows(const struct judging *j, struct stripe_selection from, uint16_t *to)
 {
-    const uint8_t keeps = j->scan->wish.keeps_unmatched;
-    struct verdicts *v = j->scan->verdicts;
+    const struct scan *s = j->scan;
+    const uint8_t keeps = s->wish.keeps_unmatched, chunk = j->rows->chunk;
+    struct verdicts *v = s->verdicts;
     uint8_t *flags = j->rows->flags;
-    int n = 0;
+    int n = 0, first = 0;
 
-    if (j->keys.n == 1 && j->keys.are_small) {
-        if (v->small_generation != v->generation)
-            memset(v->small, 0, sizeof v->small);
+    if (is_small(&j->keys) && v->small_generation != v->generation) {
+        memset(v->small, 0, sizeof v->small);
         v->small_generation = v->generation;
-        if ((j->rows->flags_of_all & ROW_IS_PLAIN) != 0 && (j->rows->flags_of_any & keeps) == 0)
-            from = sift(v->small, j->keys.value[0], from, to);
     }
+    if (is_small(&j->keys) && (j->rows->flags_of_all & ROW_IS_PLAIN) != 0 &&
+        (j->rows->flags_of_any & keeps) == 0) {
+        if (j->keys.has_bands)
+            bands_find(&v->bands, s, chunk, (struct stripe_selection){ from.row, 1 }, v->band);
+        if ((first = judge(j, *from.row)) < 0)
+            return first;
+    }
+    if (j->keys.has_bands && first == ROW_MATCHES_NOT)
+        from = bands_skip_alike(&v->bands, s, chunk, from, to);
+    if (j->keys.has_bands)
+        bands_find(&v->bands, s, chunk, from, v->band);
+    if (first == ROW_MATCHES_NOT)
+        from = skip_failed(v->small, j->keys.value[0], from, to);
     for (uint32_t i = 0; i < from.n; i++) {
         const uint16_t row = from.row[i];
         const int flag = (flags[row] & ROW_IS_PLAIN) != 0 ? judge(j, row) : 0;
@@ -300,7 +312,7 @@ int verdicts_judge(struct scan *s, struct scan_selection *rows, uint32_t fields)
     }
     if (s->verdicts == NULL && (s->verdicts = calloc(1, sizeof *s->verdicts)) == NULL)
         return -ENOMEM;
-    if ((e = find_keys(s->verdicts, s, rows, fields, &j.keys)) < 0)
+    if ((e = find_keys(s->verdicts, s, rows->chunk, fields, &j.keys)) < 0)
         return e;
     rows->selected = (struct stripe_selection){ rows->room, 0 };
     for (uint32_t first = 0, end; first < all.n; first = end) {

@@ -4,7 +4,7 @@
  * no comparisons of its own, and a filter on a size costs a look-up for each row.
  *
  * Thread:  that of the scan.
- * Memory:  about 350 KiB.
+ * Memory:  about 60 KiB, and 256 KiB more for a pattern that reads texts or several fields.
  */
 #ifndef SLUICE_STORE_QUERY_VERDICTS_H
 #define SLUICE_STORE_QUERY_VERDICTS_H
