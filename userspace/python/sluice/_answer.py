@@ -323,11 +323,13 @@ def as_polars(table: Any) -> Any:
     Most of the default columns have only nulls, so a long table gets those from Polars itself.
     """
     import polars
+
+    from . import _tables
     table = flat(table)
     if len(table) < LONG_ROWS:
         return polars.from_arrow(table, rechunk=False)
     filled = [name for name, column in zip(table.schema.names, table.columns) if column.null_count < len(table)]
     empty: Any = polars.from_arrow(table.slice(0, 0))
-    values: Any = polars.from_arrow(table.select(filled), rechunk=False) if filled else None
+    values: Any = polars.from_arrow(_tables.with_views(table.select(filled)), rechunk=False) if filled else None
     return polars.DataFrame([values[column.name] if column.name in filled else column.clear(len(table))
                              for column in empty.get_columns()])

@@ -1,6 +1,7 @@
 """Converts the Arrow batches of an answer: decimals to floats, and a book to a row for each level."""
 import warnings
 from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import numpy as np
@@ -10,6 +11,7 @@ import pyarrow.compute as pc
 from ._errors import GapWarning, PrecisionWarning, RequestError
 
 FLOAT_DIGITS = 15
+VIEWS_FROM_VERSION = 25  # of pyarrow: earlier ones can crash when they export the views of short texts
 FEW_ROWS = 200  # one call of Arrow is quicker for them than several of numpy
 FIFTH_TO_THE_NINTH = np.array(pow(5, -9, 2 ** 64), np.uint64).view(np.int64)  # modulo 2^64
 
@@ -150,6 +152,17 @@ def with_nine_decimals(batches: Iterable[Any]) -> Any:
     for at, chunks in narrow.items():
         table = table.set_column(at, table.schema.names[at], pa.chunked_array(chunks))
     return table
+
+
+def with_views(table: Any) -> Any:
+    """Turns texts into the views that Polars keeps, which Arrow does in less than half of Polars' time."""
+    def viewed(column: Any) -> Any:
+        return column.cast(pa.string_view()) if column.type == pa.string() else column
+
+    if int(pa.__version__.split(".")[0]) < VIEWS_FROM_VERSION:
+        return table
+    with ThreadPoolExecutor(pa.cpu_count()) as threads:
+        return pa.table(list(threads.map(viewed, table.columns)), table.schema.names)
 
 
 def for_stream(batch: Any) -> Any:
