@@ -2,7 +2,7 @@
  * pool.c - see pool.h. Queues with waiting tasks are in one list, and take turns.
  *
  * At a time, it has up to 32 frames of a pack that is written or verified, 16 records for the tree,
- * 8 frames for a query, 4 row groups of the table, and one segment's index. With a backlog of 16
+ * 32 scans for a query, 4 row groups of the table, and one segment's index. With a backlog of 16
  * segments or more, it also sorts their events.
  */
 #include "base/job/pool.h"
