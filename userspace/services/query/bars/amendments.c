@@ -215,30 +215,42 @@ static bool is_looked_up(const struct finding *f, uint64_t hash)
            hash <= f->lookup[first[1] - 1].hash;
 }
 
-static int begin_lookups(struct finding *f)
+/* Counts the lookups of each slot of hashes, or else puts them in front of their slot's end. */
+static void add_lookups(struct finding *f, bool only_counts)
 {
-    f->hash_shift = (unsigned)__builtin_clzll(2 * f->n + 1024);
-    const uint32_t slots = 1u << (64 - f->hash_shift);
-
-    f->first_lookup = calloc(slots + 1, sizeof *f->first_lookup);
-    f->lookup = malloc(2 * f->n * sizeof *f->lookup);
-    f->open = malloc(f->n * sizeof *f->open);
-    if (f->first_lookup == NULL || f->lookup == NULL || f->open == NULL)
-        return -ENOMEM;
-    qsort(f->at, f->n, sizeof *f->at, by_time);
     for (uint32_t i = 0; i < f->n; i++) {
         const struct key key = key_of(f->at[i].noted, NAMED_ID);
         const uint64_t hash = hash_of(key.symbol, key.id);
+        uint32_t *slot = &f->first_lookup[hash >> f->hash_shift];
 
         for (unsigned k = 0; k < (wire_left(&key.venue) > 0 ? 2 : 1); k++) {
-            f->lookup[f->lookups++] =
-                (struct lookup){ .hash = hash, .amendment = i, .wants_no_venue = k == 1 };
-            f->first_lookup[(hash >> f->hash_shift) + 1]++;
+            if (only_counts)
+                ++*slot;
+            else
+                f->lookup[--*slot] = (struct lookup){ hash, i, .wants_no_venue = k == 1 };
         }
     }
+}
+
+static int begin_lookups(struct finding *f)
+{
+    f->hash_shift = (unsigned)__builtin_clzll(f->n + 1024);
+    const uint32_t slots = 1u << (64 - f->hash_shift);
+    uint32_t *first = f->first_lookup = calloc(slots + 1, sizeof *first);
+
+    f->lookup = malloc(2 * f->n * sizeof *f->lookup);
+    f->open = malloc(f->n * sizeof *f->open);
+    if (first == NULL || f->lookup == NULL || f->open == NULL)
+        return -ENOMEM;
+    qsort(f->at, f->n, sizeof *f->at, by_time);
+    add_lookups(f, true);
     for (uint32_t i = 0; i < slots; i++)
-        f->first_lookup[i + 1] += f->first_lookup[i];
-    qsort_r(f->lookup, f->lookups, sizeof *f->lookup, by_wanted, f);
+        first[i + 1] += first[i];
+    f->lookups = first[slots];
+    add_lookups(f, false);
+    for (uint32_t i = 0; i < slots; i++)
+        if (first[i + 1] - first[i] > 1)
+            qsort_r(f->lookup + first[i], first[i + 1] - first[i], sizeof *f->lookup, by_wanted, f);
     for (uint32_t i = 0; i < f->n; i++) {
         struct moment at = f->at[i].noted->at;
 

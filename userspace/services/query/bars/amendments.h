@@ -3,7 +3,7 @@
  * states the rule.
  *
  * Thread:  any.
- * Memory:  some 300 bytes for each cancel or correction, of which there are at most AMENDMENTS_MAX.
+ * Memory:  some 450 bytes for each cancel or correction, of which there are at most AMENDMENTS_MAX.
  * Errors:  as query.h; -EMLINK: there are more.
  */
 #ifndef SLUICE_STORE_BARS_AMENDMENTS_H

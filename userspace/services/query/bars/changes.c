@@ -82,13 +82,10 @@ static const struct change *change_at(const struct changes *c, uint64_t index, u
 {
     static const struct change of_void_row = { .is_cancelled = true };
     const struct void_row key = { .index = index, .slot = (uint16_t)slot };
-    const struct change *change =
-        c->n > 0 ? bsearch(&key, c->at, c->n, sizeof *c->at, compare_to_change) : NULL;
 
-    if ((change == NULL || !change->is_cancelled) && c->voids_n > 0 &&
-        bsearch(&key, c->voids, c->voids_n, sizeof key, compare_voids) != NULL)
+    if (c->voids_n > 0 && bsearch(&key, c->voids, c->voids_n, sizeof key, compare_voids) != NULL)
         return &of_void_row;
-    return change;
+    return c->n > 0 ? bsearch(&key, c->at, c->n, sizeof *c->at, compare_to_change) : NULL;
 }
 
 const struct change *amendments_change(const struct changes *c, const struct event_out *event)

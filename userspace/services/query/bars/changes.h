@@ -67,7 +67,7 @@ int changes_drop(struct changes *c, const struct void_row *row);
 /* Has to follow any addition before an event is looked up. Returns 0 or -ENOMEM. */
 int changes_sort(struct changes *c);
 
-/* NULL: this event stands as it was sent. Any void row has a change that is_cancelled. */
+/* NULL: this event stands as it was sent. A void row's change has only is_cancelled. */
 const struct change *amendments_change(const struct changes *c, const struct event_out *event);
 /* The same for a row of a scan. */
 const struct change *changes_of_row(const struct changes *c, const struct scan *scan,

@@ -103,9 +103,11 @@ static int make_note(struct run *r, struct part *segment, struct buffer *ret)
 {
     const struct query *asked = r->query;
     struct query always = *asked;
-    const struct scan_wish wish = {
-        .query = &always, .to_ns = UINT64_MAX, .fields = EVENT_ALL_FIELDS, .needs_places = true
-    };
+    const struct scan_wish wish = { .query = &always,
+                                    .to_ns = UINT64_MAX,
+                                    .fields = EVENT_ALL_FIELDS,
+                                    .order = SCAN_OLDEST_FIRST, /* as the search visits them */
+                                    .needs_places = true };
 
     always.from_ns = wish.from_ns;
     always.to_ns = wish.to_ns;
