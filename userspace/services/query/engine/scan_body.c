@@ -70,7 +70,7 @@ static bool is_ascii(const uint8_t *text, size_t bytes)
     return all < 0x80;
 }
 
-/* The functions with `is_strict` then also ask whether the values are ordinary (event_vectors.h). */
+/* With `is_strict`, these functions also ask whether the values are ordinary (event_vectors.h). */
 static bool cell_fits(const struct schema_field *f, struct body_cell cell, bool is_strict)
 {
     struct body_check check = { 0 };

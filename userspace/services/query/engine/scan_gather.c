@@ -13,17 +13,15 @@
 #include "schema/schema.h"
 
 struct gathered_field {
-    uint64_t *number;
-    const uint8_t **text;
-    uint32_t numbers_room, texts_room;
-    bool is_wanted, is_text, is_same;
+    struct buffer room;
+    struct event_vector vector; /* in that room; zeros if it is not wanted */
+    bool is_same;
 };
 
 struct scan_gathered {
     struct gathered_field top[EVENT_NUMBERS], detail[EVENT_NUMBERS];
     struct buffer rest; /* as of struct event_vectors, or empty */
     struct scan_bodies bodies;
-    uint8_t type;
 };
 
 #define KIND_OF_TEXT                       WIRE_LENGTH
@@ -57,29 +55,22 @@ void scan_gathered_free(struct scan_gathered *g)
     if (g == NULL)
         return;
     for (unsigned i = 0; i < EVENT_NUMBERS; i++) {
-        free(g->top[i].number);
-        free(g->top[i].text);
-        free(g->detail[i].number);
-        free(g->detail[i].text);
+        buffer_fini(&g->top[i].room);
+        buffer_fini(&g->detail[i].room);
     }
     buffer_fini(&g->rest);
     scan_bodies_fini(&g->bodies);
     free(g);
 }
 
-static int make_room(struct gathered_field *f, const struct scan *s)
+/* Returns the room for n numbers, or NULL. That of the texts follows it. */
+static uint64_t *make_room(struct gathered_field *f, uint32_t n, bool is_text)
 {
-    const uint32_t room = f->is_same ? EVENT_VECTOR_ROWS : s->room;
+    uint64_t *number = buffer_room(&f->room, (is_text ? 2 : 1) * n * sizeof *number);
 
-    if (f->numbers_room < room) {
-        free(f->number);
-        f->numbers_room = (f->number = malloc(room * sizeof *f->number)) != NULL ? room : 0;
-    }
-    if (f->is_text && f->texts_room < room) {
-        free(f->text);
-        f->texts_room = (f->text = malloc(room * sizeof *f->text)) != NULL ? room : 0;
-    }
-    return f->number != NULL && (!f->is_text || f->text != NULL) ? 0 : -ENOMEM;
+    if (number != NULL)
+        f->vector = (struct event_vector){ number, is_text ? (const void *)(number + n) : NULL };
+    return number;
 }
 
 static bool is_same(const struct stripe_vector *a, const struct stripe_vector *b, bool is_text)
@@ -93,8 +84,11 @@ static bool is_same(const struct stripe_vector *a, const struct stripe_vector *b
                    : a->value[0] == b->value[0];
 }
 
-static int gather_column(const struct scan *s, unsigned column, struct gathered_field *f)
+static int gather_column(const struct scan *s, enum scan_message message, unsigned field,
+                         struct gathered_field *f)
 {
+    const unsigned kind = scan_kind(message, field), column = s->column[message][field];
+    const bool is_text = kind == WIRE_LENGTH || kind == SCAN_NO_KIND;
     const struct stripe_vector first = s->vector[s->row->chunk][column];
     const struct scan_row *const row = s->row;
     struct stripe_vector v[STRIPE_CHUNKS_MAX];
@@ -102,21 +96,20 @@ static int gather_column(const struct scan *s, unsigned column, struct gathered_
     f->is_same = true;
     for (uint32_t chunk = 0; chunk < s->stripe->chunks; chunk++) {
         v[chunk] = s->vector[chunk] != NULL ? s->vector[chunk][column] : first;
-        f->is_same = f->is_same && is_same(&first, &v[chunk], f->is_text);
+        f->is_same = f->is_same && is_same(&first, &v[chunk], is_text);
     }
-    if (make_room(f, s) < 0)
-        return -ENOMEM;
     const uint32_t n = f->is_same ? MIN(s->rows, EVENT_VECTOR_ROWS) : s->rows;
-    uint64_t *restrict const number = f->number;
-    const uint8_t **restrict const text = f->text;
+    uint64_t *restrict const number = make_room(f, n, is_text);
 
-    for (uint32_t i = 0; !f->is_text && i < n; i++)
+    if (number == NULL)
+        return -ENOMEM;
+    for (uint32_t i = 0; !is_text && i < n; i++)
         number[i] = stripe_value(&v[row[i].chunk], row[i].row);
-    for (uint32_t i = 0; f->is_text && i < n; i++) {
+    for (uint32_t i = 0; is_text && i < n; i++) {
         const struct wire w = stripe_text(f->is_same ? &first : &v[row[i].chunk], row[i].row);
 
         number[i] = wire_left(&w);
-        text[i] = w.at;
+        ((const uint8_t **)(number + n))[i] = w.at;
     }
     return 0;
 }
@@ -124,26 +117,22 @@ static int gather_column(const struct scan *s, unsigned column, struct gathered_
 /* The time and the symbol are in the rows. */
 static int gather_top(const struct scan *s, unsigned field, struct gathered_field *f)
 {
+    const bool is_symbol = field == sluice_v1_Event_symbol_tag;
     const struct stripe_symbol *const symbol = s->stripe->symbol;
     const struct scan_row *const row = s->row;
     const uint32_t n = s->rows;
 
-    f->is_text = field != sluice_v1_Event_timestamp_ns_tag;
     if (scan_kind(SCAN_EVENT, field) != SCAN_NO_KIND)
-        return gather_column(s, s->column[SCAN_EVENT][field], f);
-    if (make_room(f, s) < 0)
-        return -ENOMEM;
-    uint64_t *restrict const number = f->number;
-    const uint8_t **restrict const text = f->text;
+        return gather_column(s, SCAN_EVENT, field, f);
+    uint64_t *restrict const number = make_room(f, n, is_symbol);
 
-    if (!f->is_text) {
-        for (uint32_t i = 0; i < n; i++)
-            number[i] = row[i].time_ns;
-        return 0;
-    }
-    for (uint32_t i = 0; i < n; i++) {
+    if (number == NULL)
+        return -ENOMEM;
+    for (uint32_t i = 0; !is_symbol && i < n; i++)
+        number[i] = row[i].time_ns;
+    for (uint32_t i = 0; is_symbol && i < n; i++) {
         number[i] = symbol[row[i].symbol].bytes;
-        text[i] = symbol[row[i].symbol].text;
+        ((const uint8_t **)(number + n))[i] = symbol[row[i].symbol].text;
     }
     return 0;
 }
@@ -177,22 +166,19 @@ int scan_gather(struct scan *s)
     assert((fields & ~s->fields) == 0 && s->wish.query->types == 1);
     if (e < 0 || s->rows == 0)
         return e;
-    g->type = s->wish.query->type[0];
-    const enum scan_message message = g->type == sluice_v1_EventType_TRADE   ? SCAN_TRADE
-                                      : g->type == sluice_v1_EventType_QUOTE ? SCAN_QUOTE
-                                                                             : SCAN_CUSTOM;
+    const uint8_t type = s->wish.query->type[0];
+    const enum scan_message message = type == sluice_v1_EventType_TRADE   ? SCAN_TRADE
+                                      : type == sluice_v1_EventType_QUOTE ? SCAN_QUOTE
+                                                                          : SCAN_CUSTOM;
 
     for (unsigned i = 1; e == 0 && i < EVENT_NUMBERS; i++) {
-        g->top[i].is_wanted = (fields & EVENT_TOP_BIT(i)) != 0 && i >= sluice_v1_Event_source_tag &&
-                              i <= sluice_v1_Event_symbol_tag;
-        g->detail[i].is_wanted = (fields & EVENT_DETAIL_BIT(i)) != 0 &&
-                                 (message != SCAN_CUSTOM || i == sluice_v1_Custom_schema_tag);
-        g->detail[i].is_text =
-            scan_kind(message, i) == WIRE_LENGTH || scan_kind(message, i) == SCAN_NO_KIND;
-        if (g->top[i].is_wanted)
+        g->top[i].vector = g->detail[i].vector = (struct event_vector){ 0 };
+        if ((fields & EVENT_TOP_BIT(i)) != 0 && i >= sluice_v1_Event_source_tag &&
+            i <= sluice_v1_Event_symbol_tag)
             e = gather_top(s, i, &g->top[i]);
-        if (e == 0 && g->detail[i].is_wanted)
-            e = gather_column(s, s->column[message][i], &g->detail[i]);
+        if (e == 0 && (fields & EVENT_DETAIL_BIT(i)) != 0 &&
+            (message != SCAN_CUSTOM || i == sluice_v1_Custom_schema_tag))
+            e = gather_column(s, message, i, &g->detail[i]);
     }
     e = e ?: gather_rest(s, &g->rest);
     return e == 0 && s->schema != NULL ? scan_bodies_begin(&g->bodies, s, (uint32_t *)g->rest.data)
@@ -202,8 +188,8 @@ int scan_gather(struct scan *s)
 static struct event_vector vector_of(const struct gathered_field *f, size_t first)
 {
     first = f->is_same ? 0 : first;
-    return (struct event_vector){ f->is_wanted ? f->number + first : NULL,
-                                  f->is_wanted && f->is_text ? f->text + first : NULL };
+    return (struct event_vector){ f->vector.number != NULL ? f->vector.number + first : NULL,
+                                  f->vector.text != NULL ? f->vector.text + first : NULL };
 }
 
 static void give_body_cells(const struct event_vectors *v, const struct schema_field *f,
@@ -222,7 +208,7 @@ void scan_vectors(const struct scan *s, const struct scan_row *row, uint32_t n,
 
     assert(!s->is_short && n > 0 && n <= EVENT_VECTOR_ROWS && row + n <= s->row + s->rows);
     ret->rows = n;
-    ret->type = g->type;
+    ret->type = s->wish.query->type[0];
     ret->own_name = s->schema != NULL ? schema_name(s->schema) : NULL;
     ret->schema = s->schema;
     ret->body = give_body_cells;

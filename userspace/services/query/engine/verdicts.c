@@ -114,7 +114,8 @@ static void add_field(struct buffer *context, struct keys *keys, const struct pa
 }
 
 /* A pattern cannot tell an absent field from one that is 0 or empty, unless the field has no vector
- * or a schema makes that difference. Only then do layouts matter, and their numbers hold only within a stripe. */
+ * or a schema makes that difference. Only then do layouts matter, and their numbers hold only
+ * within a stripe. */
 static void add_columns(struct buffer *context, struct keys *keys, const struct scan *s,
                         unsigned chunk, uint32_t fields, const struct bands *without)
 {

@@ -504,8 +504,8 @@ int export_count(struct export *x, const sluice_v1_QueryCount *count,
     return write_if_full(x);
 }
 
-/* Writes the prices behind the vector's values. Returns the number of the first bar that is refused,
- * or n. */
+/* Writes the prices behind the vector's values. Returns the number of the first bar that is
+ * refused, or n. */
 static uint32_t write_prices(struct export *x, struct column_vector *v, const struct bar_column *c,
                              const struct bar_out *bar, uint32_t n)
 {
