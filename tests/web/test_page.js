@@ -165,6 +165,19 @@ const tests = {
     await open('why', { source: 'feed-1', id: 'never/sent' })
     await sees('.lead', /^unknown/)
   },
+  async 'trades that two sources may both have are listed as they were sent'() {
+    const timestamp = new Date().toISOString()
+    await node.post(['feed-1', 'feed-2'].map(source => trade('D-' + source, { source, symbol: 'DOUBT', timestamp })))
+    await open('events', { symbol: 'DOUBT' })
+    await row('D-feed-1')
+    await row('D-feed-2')
+    await sees('#found', /as they were sent\. The sources feed-1 and feed-2 both have/)
+    await open('symbols', { find: 'DOUBT' })
+    await row(/^DOUBT/)
+    await node.cli('config', 'set', 'trades.prefer', 'feed-1')
+    await open('events', { symbol: 'DOUBT' })
+    await sees('#total', '1 event.')
+  },
   async 'ten thousand symbols are listed in pages, with last price and rate'() {
     await node.send('--generate', '60000', '--symbols', '10000', '--types', 'trade:1,quote:1')
     await node.post(Array.from({ length: 30 }, (_, i) => trade('Z-' + i, { symbol: '<img src=x>', price: 3.25 })))

@@ -26,6 +26,7 @@ def check_all(p: Product, questions: list[Question], *tiers: str) -> None:
     expect_equal(p.tiers(), set(tiers), "the tiers of the events")
     p.check(questions)
     p.check_withdrawn()
+    p.check_doubts()
     p.check_single_events()
     p.check_new_rule()
     p.check_rules()
@@ -42,7 +43,7 @@ def test_all_readers_agree_with_the_model(monkeypatch: pytest.MonkeyPatch) -> No
         # The same questions are asked of the same events in each tier, and without a node.
         p.send(400 * SCALE)
         live(p, p.draws.questions(p.model, 1), p.withdraw, p.withdraw, p.withdraw, p.undo, p.evolve, p.evolve,
-             p.toggle_schema, p.resend, p.kill, p.restart, p.back_up)
+             p.toggle_schema, p.resend, p.kill, p.restart, p.back_up, p.prefer)
         questions = p.draws.questions(p.model, 3)
         check_all(p, questions, "open")
         p.seal()
@@ -59,7 +60,7 @@ def test_all_readers_agree_with_the_model(monkeypatch: pytest.MonkeyPatch) -> No
         # Cancels, withdrawals and changes of schemas now reach events in other tiers.
         live(p, questions, p.withdraw, p.undo, p.evolve, p.resend, p.seal, p.kill, p.back_up)
         p.pack()
-        live(p, questions, p.withdraw, p.toggle_schema, p.evolve, p.seal, p.kill)
+        live(p, questions, p.withdraw, p.toggle_schema, p.evolve, p.seal, p.kill, p.prefer)
         p.seal()
         live(p, questions, p.withdraw, p.resend, p.evolve, p.restart)
         questions = p.draws.questions(p.model, 3)

@@ -1,7 +1,8 @@
 """test_bar_checks.py - bars count no trade twice, mix no currencies, ask for sale conditions, and use stored bars.
 
 Each case is a symbol, with the events that the log has and the trades that really happened. The expected bars are
-computed from those trades alone. All cases are asked of the log's open end, of indexes, of packs and of the archive.
+computed from those trades alone, and a query for the trades must have just those. All cases are asked of the log's open
+end, of indexes, of packs and of the archive.
 """
 import dataclasses
 import datetime
@@ -65,6 +66,7 @@ CASES = {
     "EXCHANGES": Case(sales("coinbase", ALL, venue="") + sales("kraken", ALL, venue="")),
     "TAKE_OVER": Case(sales("a", FIRST, tradeId="") + sales("b", SECOND, tradeId="")),
     "AND_BACK": Case(sales("a", [*range(10), *range(13, 30)], tradeId="") + sales("b", range(10, 13), tradeId="")),
+    "STANDS_IN_ONCE": Case([sale("aaba"[n], n, n * 600, tradeId="") for n in range(4)]),
     "SOON_AFTER": Case(sales("a", FIRST) + sales("b", SECOND, -5.5)),
     "OWN_NUMBERS": Case(sales("a", FIRST) + sales("b", FIRST, 600, size=77)),
     "IDS_OF_A_DAY": Case(sales("a", FIRST) + sales("b", FIRST, 86400)),
@@ -78,6 +80,12 @@ CASES = {
     "FINER": Case(sales("a", ALL), sales("b", ALL, 0.0004)),
     "OVERLAP": Case(sales("a", range(20)) + sales("b", range(20, 30)), sales("b", range(10, 20))),
     "LOST_ONE": Case(sales("a", ALL), sales("b", set(ALL) - {7})),
+    "MIDNIGHT": Case([sale("a", 0, 43199.9996), sale("a", 1, 43200.5)],
+                     [sale("b", 0, 43200.0002), sale("b", 1, 43200.5)]),
+    "MATCHED_TWINS": Case(sales("binance", range(0, 30, 2), venue="") +
+                          sales("binance-trades", range(1, 30, 2), venue=""),
+                          sales("binance-trades", range(0, 30, 4), venue="")),
+    "BOTH_CORRECT": Case([sale("a", 0, size=5)], [sale("b", 0), sale("b", 1, corrects="0", price=100, size=5)]),
     "BOTH_CANCEL": Case(sales("a", range(29)), [sale("a", 29), *sales("b", ALL),
                                                 *(sale(s, 31, cancels="29") for s in "ab")]),
     # Others are refused.
@@ -91,6 +99,12 @@ CASES = {
     "ECHO_OF_RARE": Case([], [sale(s, n, at_s + n * 600) for s, at_s in (("a", 59), ("b", 60.5)) for n in ALL], TWICE),
     "ECHO_OF_LAST": Case([], sales("a", range(16)) + sales("b", SECOND, 1.5), TWICE),
     "OTHER_ZONE": Case([], sales("a", ALL) + sales("b", ALL, 5 * 3600), TWICE),
+    "ECHO_NEXT_DAY": Case([], sales("a", ALL) + sales("b", ALL, 13 * 3600), TWICE),
+    "ECHO_OF_LONG_END": Case([], [sale(s, n, at_s + n / 10) for s, at_s, first in (("a", 0, 0), ("b", 900, 300))
+                                  for n in range(first, first + 600)], TWICE),
+    "RARE_AND_DELAYED": Case([], [sale(s, n, at_s + n * 3600, tradeId="") for s, at_s in (("a", 0), ("b", 900))
+                                  for n in range(2)], TWICE),
+    "MATCHED_DIFFER": Case([], sales("okx", ALL, venue="") + [sale("okx-trades", 7, venue="", size=1)], TWICE),
     "ONE_EACH": Case([], [sale("a", 0, 59.99, tradeId=""), sale("b", 0, 60.01, tradeId="")], TWICE),
     "OTHER_PRICE": Case([], sales("a", ALL) + sales("b", range(29)) + [sale("b", 29, price=1)], TWICE),
     "ONE_CANCELS": Case([], sales("a", ALL) + sales("b", ALL) + [sale("a", 31, cancels="7")], TWICE),
@@ -175,6 +189,15 @@ class Market(Node):
         return [(int(datetime.datetime.fromisoformat(row["time"]).timestamp()) * S,
                  *(row[name] for name in ("open", "high", "low", "close", "volume"))) for row in rows]
 
+    def trades(self, query: str) -> Any:
+        """Returns the symbols and sizes of the trades, or the refusal."""
+        try:
+            with urllib.request.urlopen(f"http://{self.http}/events?type=trade&format=ndjson&{query}") as response:
+                return [(row["symbol"], row["size"]) for row in map(json.loads, response)]
+        except urllib.error.HTTPError as error:
+            assert error.code == 400
+            return str(json.load(error))
+
     def check_cases(self, by: str = "http") -> None:
         wrong = []
         for symbol, case in CASES.items():
@@ -182,6 +205,11 @@ class Market(Node):
                 got = self.bars(f"symbol={symbol}&length={length}&time-zone=UTC&{case.query}", by)
                 if not (case.refusal in got if case.refusal else got == expected(case.counted, LENGTHS[length])):
                     wrong.append((symbol, length, got))
+            if case.refusal in ("", TWICE) and all(e["type"] == "trade" for e in case.counted + case.others):
+                got = self.trades(f"symbol={symbol}&{case.query.replace('conditions=none', '')}")
+                wanted = sorted((symbol, e["size"]) for e in case.counted)
+                if not (TWICE in got if case.refusal else sorted(got) == wanted):
+                    wrong.append((symbol, "trades", got))
         assert wrong == []
 
     def archive(self, index: int) -> None:
@@ -213,7 +241,7 @@ def test_all_cases_in_every_form_of_the_log(apart: bool) -> None:
         last = node.status().last_index
         node.cli("wait", "--for", "indexed")
         node.check_cases("command" if apart else "dir")
-        for symbol in "EXCHANGES", "MATCHED", "LONDON", "PARIS", "ODD_NONE":  # bars by minute answer these
+        for symbol in "EXCHANGES", "LONDON", "PARIS", "ODD_NONE":  # bars by minute answer these
             query = f"symbol={symbol}&length=1m&scan-max=1&{CASES[symbol].query}"
             assert node.bars(query) == expected(CASES[symbol].counted, LENGTHS["1m"])
         node.set("log.packs", "on")

@@ -3,8 +3,8 @@
 The events have few symbols, days and trade ids, so that times are equal, cancels find several trades, and filters
 match. They stay within what the manual decides:
 
-- Each source of trades has a venue of its own, so no trade is a second copy of another one.
-- A stored bar is never sent again with other values.
+- Only the sources of MATCHED have second copies of trades, in symbols of their own, and they use no trade id twice.
+  Each other source of trades has a venue of its own.
 - Every body fits its schema, but it may come from an earlier or a later version of the message.
 """
 import datetime
@@ -13,7 +13,7 @@ from decimal import Decimal
 from typing import Any, NamedTuple
 
 from bar_model import DAY, NEW_YORK, S, clock
-from product_model import MINUTE, Model, Question, Row, place_of, without_nulls
+from product_model import MATCHED, MINUTE, Model, Question, Row, place_of, without_nulls
 from random_schema import MESSAGE, random_message, random_proto
 from schema_rig import Proto
 from sluice_node import ev
@@ -22,6 +22,7 @@ DAYS = [datetime.date(2024, 11, day) for day in (4, 5, 12, 13)]  # bar_model.py 
 HOURS = [8, 9.5, 9.5, 12, 15.9, 16, 19.5]  # in New York; the last one is on the next day in UTC
 VENUES = {"feed-a": "XNYS", "feed-b": "ARCX", "feed-c": "XNAS"}
 SYMBOLS = ["AAPL", "AAPL", "AAPL", "MSFT", "MSFT", "IBM", "IBM", "BRK.B", "NESN€"]
+COINS = ["BTC", "ETH"]
 TYPE_NUMBERS = {"execution": 64, "order": 65, "thing": 66, "news": 67}  # `news` never gets a schema
 TYPES = {"trade": 40, "quote": 25, "bar": 4, "orderbook": 6, "execution": 10, "order": 4, "thing": 4, "news": 2}
 
@@ -102,7 +103,8 @@ class Draws:
         self.version = 0  # of Execution, in the cluster
         self.made = 0
         self.trades: list[Row] = []  # those with a trade id
-        self.bars: set[tuple[str, int]] = set()
+        self.uncopied: list[Row] = []  # trades and cancels that only one of MATCHED has so far
+        self.bars: list[tuple[str, int]] = []
 
     def maybe(self, chance: float, value: Any) -> Any:
         return value if self.luck.random() < chance else None
@@ -139,15 +141,34 @@ class Draws:
                 "attributes": self.maybe(0.1, {"desk": r.choice(["zürich", "tokyo"]), "n": str(self.made)})}
         event = without_nulls({**head, **getattr(self, kind)(head)})
         event["raw"] = serialized(event)
-        self.trades += [event] if "trade_id" in event else []
+        self.trades += [event] if "trade_id" in event and event["source"] in VENUES else []
         return event
 
     def of_feed(self, source: str) -> Row:
         return {"source": source, "currency": None if source == "feed-c" else "USD",
                 "sequence": self.maybe(0.6, self.luck.randint(1, 3))}
 
+    def of_exchange(self, head: Row) -> Row:
+        """A new trade, its cancel, or the other source's copy of one of those. A few copies have another size."""
+        r = self.luck
+        if not self.uncopied or r.random() < 0.4:
+            self.uncopied.append({"source": r.choice(MATCHED), "symbol": r.choice(COINS), "time": head["time"],
+                                  "price": self.price(), "size": self.size(), "trade_id": head["id"]})
+            return self.uncopied[-1]
+        first = self.uncopied.pop(r.randrange(len(self.uncopied)))
+        copy = {**first, "source": MATCHED[first["source"] == MATCHED[0]]}
+        if "cancels" in first:
+            return copy
+        if r.random() < 0.1:
+            self.uncopied.append({"source": copy["source"], "symbol": first["symbol"], "time": first["time"] + S,
+                                  "cancels": first["trade_id"]})
+        return {**copy, "time": first["time"] + r.choice([0, 0, 400_000]),
+                "size": self.maybe(0.05, self.size()) or first["size"]}
+
     def trade(self, head: Row) -> Row:
         r = self.luck
+        if r.random() < 0.3:
+            return self.of_exchange(head)
         trade = {**self.of_feed(head["source"]), "price": self.price(), "size": self.size(),
                  "venue": VENUES[head["source"]], "conditions": self.maybe(0.3, r.choice(["F", "I", "T", "@ I", "6"])),
                  "trade_id": self.maybe(0.8, str(r.randrange(40)))}
@@ -170,9 +191,9 @@ class Draws:
 
     def bar(self, head: Row) -> Row:
         symbol, time = self.luck.choice(["IBM", "IBM", "BARS"]), head["time"] // MINUTE * MINUTE
-        while (symbol, time) in self.bars:
-            time += MINUTE
-        self.bars.add((symbol, time))
+        if self.bars and self.luck.random() < 0.3:  # a revision
+            symbol, time = self.luck.choice(self.bars)
+        self.bars.append((symbol, time))
         return {"source": "vendor", "symbol": symbol, "time": time, "length_ns": MINUTE, "low": self.price(80, 90),
                 "high": self.price(110, 120), **{name: self.price() for name in ("open", "close", "vwap")},
                 "volume": self.size(), "trades": self.luck.randint(1, 50)}
@@ -228,7 +249,8 @@ class Draws:
 
     def filters(self, model: Model, types: Any = (), patterns: Any = (), chance: float = 0.3) -> Question:
         r, begin = self.luck, self.stored_event(model.log)["time"]
-        drawn = {"symbol": self.some([*SYMBOLS, "S1", "BARS"], 3), "source": self.some([*VENUES, "oms", "vendor"], 4),
+        drawn = {"symbol": self.some([*SYMBOLS, *COINS, "S1", "BARS"], 3),
+                 "source": self.some([*VENUES, *MATCHED, "oms", "vendor"], 4),
                  "from": begin, "to": begin + r.choice([1, 70 * S, 3600 * S, DAY, 8 * DAY]),
                  "as-of": place_of(self.stored_event(model.log))[0], "type": self.some(types, 3) if types else None,
                  "where": r.choice(patterns) if patterns else None}

@@ -12,7 +12,8 @@ A question is a dict with the options of `sluice query`:
 The answers are made in layers, and a new rule belongs into exactly one of them:
 
     visible()    the events as they were sent, without the withdrawn ones
-    standing()   those events after cancels and corrections
+    standing()   those events after cancels, corrections and revisions of bars
+    once()       the same without second copies of trades
     chosen()     the rows that pass a question's filters
     answer()     events, counts, the latest events, trades with quotes, bars and books
 """
@@ -33,6 +34,8 @@ from random_schema import Digits, as_json, scalars, values
 Row = dict[str, Any]
 Question = dict[str, Any]
 Place = tuple[int, int]  # a record's index, and a slot in that record
+# The manual lets these two sources alternate, so only their trade ids decide. No other two have trades of one venue.
+MATCHED = ["binance", "binance-trades"]
 MINUTE, END = 60 * S, 2**64
 SIDES = {side: (side + "_price", side + "_size", side + "_venue") for side in ("bid", "ask")}
 
@@ -116,9 +119,10 @@ class Model:
     withdrawals: dict[int, Withdrawal] = dataclasses.field(default_factory=dict)  # by their numbers
     schemas: dict[str, Any] = dataclasses.field(default_factory=dict)  # the class that reads each type's bodies
     renamed: dict[str, str] = dataclasses.field(default_factory=dict)  # a field's former path, and its present one
+    preferred: list[str] = dataclasses.field(default_factory=list)  # trades.prefer: both of MATCHED, or none
 
     def copy(self) -> "Model":
-        return Model(list(self.log), dict(self.withdrawals), dict(self.schemas), dict(self.renamed))
+        return Model(list(self.log), dict(self.withdrawals), dict(self.schemas), dict(self.renamed), self.preferred)
 
     def store(self, events: list[Row]) -> None:
         self.log = sorted(self.log + events, key=place_of)
@@ -149,13 +153,43 @@ class Model:
         trades = {place_of(row): row for row in rows if row["type"] == "trade"}
         return {t.place: trades.get(t.correction) for t in bar_model.amended(map(tick_of, trades.values()))}
 
+    def revised(self, rows: list[Row]) -> list[Row]:
+        """The stored bars of which a later revision follows in the log. No bar has a venue."""
+        bars = grouped([row for row in rows if row["type"] == "bar"], "source", "symbol", "time", "length_ns")
+        return [row for revisions in bars.values() for row in revisions[:-1]]
+
     def standing(self, rows: list[Row]) -> list[Row]:
         def corrected(row: Row) -> Row:
             by = corrections.get(place_of(row))
             return without_nulls({**row, **{n: by.get(n) for n in ("price", "size", "conditions")}}) if by else row
 
-        corrections = self.corrections(rows)
-        return [corrected(row) for row in rows if row["type"] != "trade" or place_of(row) in corrections]
+        corrections, revised = self.corrections(rows), set(map(place_of, self.revised(rows)))
+        return [corrected(row) for row in rows
+                if (place_of(row) in corrections if row["type"] == "trade" else place_of(row) not in revised)]
+
+    def copies(self, q: Question) -> tuple[set[Place], list[tuple[Row, Row]]]:
+        """Returns the places of the twins that do not stand, and the pairs of trades that are in doubt. Each pair has
+        the preferred trade first, or else the one that was stored first."""
+        def values_of(row: Row) -> Any:
+            now = standing.get(place_of(row))
+            return now and (now["price"], now["size"])
+
+        rows = [row for row in self.visible(q) if row["source"] in MATCHED and "source" not in q]
+        standing, twins, doubts = {place_of(row): row for row in self.standing(rows)}, set(), []
+        sent = [row for row in rows if not row.keys() & {"cancels", "corrects"}]
+        for pair in (pair for pair in grouped(sent, "symbol", "trade_id").values() if len(pair) == 2):
+            first, second = pair[::-1] if [pair[1]["source"]] == self.preferred[:1] else pair
+            if values_of(first) == values_of(second) and abs(first["time"] // 10**6 - second["time"] // 10**6) <= 1:
+                twins.add(place_of(second))
+            else:
+                doubts.append((first, second))
+        return twins, doubts
+
+    def once(self, q: Question) -> list[Row]:
+        twins, doubts = self.copies(q)
+        overruled = {(row["source"], row["symbol"], row["time"] // DAY) for _, row in doubts if self.preferred}
+        return [row for row in self.standing(self.visible(q))
+                if place_of(row) not in twins and (row["source"], row["symbol"], row["time"] // DAY) not in overruled]
 
     def field(self, row: Row, path: str) -> Any:
         """The value of a column, or of a path like execution.leg.venue as JSON has it. None: there is no value."""
@@ -185,9 +219,9 @@ class Model:
         return self.events(q)[:q.get("limit")]
 
     def events(self, q: Question) -> list[Row]:
-        order, rows = q.get("order", "oldest"), self.visible(q)
+        order = q.get("order", "oldest")
         is_as_sent = "as-sent" in q or "withdrawal" in q or order == "log"
-        rows = self.chosen(rows if is_as_sent else self.standing(rows), q)
+        rows = self.chosen(self.visible(q) if is_as_sent else self.once(q), q)
         return rows if order == "log" else by_time(rows)[::-1 if order == "newest" else 1]
 
     def count(self, q: Question) -> list[Row]:
@@ -246,8 +280,7 @@ class Model:
     def bars(self, q: Question) -> list[Row]:
         """Stored bars must be of a minute and without a venue, so each replaces all trades of its symbol and minute."""
         types = q.get("type", ["quote"] if "price" in q else ["trade", "bar"])
-        rows = self.chosen(self.standing(self.visible(q)),
-                           {**{n: q[n] for n in ("symbol", "source", "where") if n in q}, "type": types})
+        rows = self.chosen(self.once(q), {**{n: q[n] for n in ("symbol", "source", "where") if n in q}, "type": types})
         stored = {(row["symbol"], row["time"]): row for row in rows if row["type"] == "bar"}
         ticks = [dataclasses.replace(tick_of(row), price=Fraction(row.get("price", row.get("bid_price", 0))),
                                      size=Fraction(row.get("size", 0)),
@@ -289,7 +322,8 @@ class Model:
         corrections = self.corrections(rows)
         changed = [row for row in rows if row["type"] == "trade" and corrections.get(place_of(row), row) is not None]
         return self.standing(rows) + [
-            {**row, "type": "_amendment" if "cancels" in row or "corrects" in row else "_amended"} for row in changed]
+            {**row, "type": "_amendment" if "cancels" in row or "corrects" in row else "_amended"}
+            for row in changed + self.revised(rows)]
 
     def deliveries(self, pattern: dict[str, Any], events: list[Row]) -> list[Row]:
         """What a rule delivers if it reads these events of the log now. It gets them as they were sent."""

@@ -18,7 +18,7 @@ from bar_model import DAY
 from job_rig import reached
 from product_answers import Judge, Way, ask, fetch_event, from_columns, read, words_of
 from product_draws import COLUMNS, PATTERNS, TICK_COLUMNS, TYPE_NUMBERS, TYPES, Draws
-from product_model import MINUTE, Model, Place, Question, Row, Withdrawal, grouped, place_of, without_nulls
+from product_model import MATCHED, MINUTE, Model, Place, Question, Row, Withdrawal, grouped, place_of, without_nulls
 from s3_server import BUCKET, KEY, REGION, SECRET, S3Server
 from sluice_node import (WORK, Attempt, Node, Stream, client_frame, expect, expect_equal, free_port, places, wait_until,
                          wire)
@@ -51,6 +51,7 @@ class Product:
             self.node.set("type." + name, str(number))
         self.register_execution()
         self.toggle_schema("thing")
+        self.prefer()
         for name, pattern in RULES.items():
             self.set_rule(name, pattern)
 
@@ -119,7 +120,7 @@ class Product:
                          "withdrawn" if self.model.is_hidden(event) else ("duplicate", place_of(event)),
                          "the outcome of " + event["id"])
 
-    # --- withdrawals and schemas ---------------------------------------------------------------------------------
+    # --- withdrawals, settings and schemas -----------------------------------------------------------------------
 
     def withdraw(self) -> None:
         """Hides a visible event and others like it. The rules must have delivered them, or their targets might or
@@ -149,6 +150,14 @@ class Product:
         self.say("undo withdrawal", number)
         self.node.cli("withdraw", "undo", str(number), "--yes")
         del self.model.withdrawals[number]
+
+    def set_preferred(self, sources: list[str]) -> None:
+        self.say("prefer", *sources or ["no source"])
+        self.node.set("trades.prefer", ",".join(sources))
+        self.model.preferred = sources
+
+    def prefer(self) -> None:
+        self.set_preferred(self.model.preferred[::-1] or self.luck.sample(MATCHED, 2))
 
     def register_execution(self) -> None:
         version = self.draws.executions[self.draws.version]
@@ -289,6 +298,23 @@ class Product:
 
     def check_withdrawn(self) -> None:
         self.check([{"withdrawal": number} for number in self.model.withdrawals])
+
+    def check_doubts(self) -> None:
+        """Without a preference, an answer is refused if its symbols and range have a doubt."""
+        preferred = self.model.preferred
+        self.set_preferred([])
+        self.check([{"group-by": "source"}, {"latest": True}, {"as-sent": True}, {"source": MATCHED[:1]}])
+        doubts = {(row["symbol"], row["time"] // DAY) for row, _ in self.model.copies({})[1]}
+        days = {(row["symbol"], row["time"] // DAY) for row in self.model.visible({}) if row["source"] in MATCHED}
+        for symbol, day in self.luck.sample(sorted(days), min(len(days), 4)):
+            kinds: list[Question] = [{}, {"count": True}, {"with-quote": True}, {"bars": "1m", "conditions": "none"}]
+            q = {"symbol": [symbol], "from": day * DAY, "to": (day + 1) * DAY, **self.luck.choice(kinds)}
+            if (symbol, day) in doubts:
+                said = self.node.cli("query", *words_of(q), code=4).stderr.decode()
+                expect("binance and binance-trades both have trades of " + symbol in said, q, said)
+            else:
+                self.check([q])
+        self.set_preferred(preferred)
 
     def check_single_events(self) -> None:
         for event in [self.draws.stored_event(self.model.log) for _ in range(6)]:

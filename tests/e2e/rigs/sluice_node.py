@@ -23,6 +23,7 @@ import sys
 import tempfile
 import time
 import traceback
+import zlib
 
 if os.path.basename(sys.argv[0]).startswith("test_"):  # it would run no case, and exit with 0
     sys.exit("pytest runs this file: /usr/bin/python3 -m pytest " + sys.argv[0])
@@ -272,12 +273,17 @@ def batch_frame(events, request, durability=0):
 # --- events ---------------------------------------------------------------------------------------
 
 
+def venue_of(source):
+    """Each source has its own venue, so that no query takes its trades for copies of another source's."""
+    return "XNAS" if source == "feed" else "X%03X" % (zlib.crc32(os.fsencode(source)) % 4096)
+
+
 def trade(source, ident, n=0, padding=0, when=None):
     """A serialized trade. n makes its bytes differ, padding makes it longer."""
     e = ev.Event(type=ev.TRADE, source=source, id=ident, symbol="SYM%d" % (n % 50),
                  timestamp_ns=when or time.time_ns())
     e.trade.price, e.trade.price_scale = 1875000 + n, 4
-    e.trade.size, e.trade.venue, e.trade.sequence = 100 + n % 900, "XNAS", n
+    e.trade.size, e.trade.venue, e.trade.sequence = 100 + n % 900, venue_of(source), n
     while padding > 0:
         e.attributes["pad%d" % padding] = "x" * min(padding, 120)
         padding -= 120

@@ -15,7 +15,7 @@ from kept_node import answers_of, events_of, read_to_end, subscribed
 from rule_rig import put, reaches
 from sluice_cluster import Cluster
 from sluice_node import (WORK, Node, expect, expect_equal, fields_of, only_reason, places, stored, stored_again, trade,
-                         wait_until)
+                         venue_of, wait_until)
 from wrong_clock import wrong_clock
 
 DAY_S = 86400
@@ -65,7 +65,8 @@ def test_readers():
         with node.stream() as s:
             reordered = b"".join(reversed(fields_of(events[7])))
             expect_equal(places(s.batch([reordered]), 1)[0][2], "duplicate", "other bytes")
-            expect_equal(only_reason(s.batch([events[7].replace(b"XNAS", b"XNYS")])), {"ID_CONFLICT"}, "another event")
+            other = events[7].replace(venue_of("one").encode(), b"XNYS")
+            expect_equal(only_reason(s.batch([other])), {"ID_CONFLICT"}, "another event")
         put(node, "all", "one", {"file": "all.jsonl"}, "--from", "first")
         reaches(node, "all", delivered=400)
         backup, restored = os.path.join(WORK, "backup"), Node("restored", rules__files_dir=WORK, **SOON)
@@ -505,7 +506,7 @@ def test_digests():
     send_singly(cluster.leader(), "one", 200)
     cluster.together()
     cluster[3].stop()
-    forge(cluster[3].data, b"XNAS", b"XNYS")
+    forge(cluster[3].data, venue_of("one").encode(), b"XNYS")
     cluster[3].verify()
     expect_equal({m.status().differs_from for m in cluster.running()}, {0}, "differences before")
     cluster[3].start()

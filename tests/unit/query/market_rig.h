@@ -146,7 +146,8 @@ static void add(struct known k)
         to = wire_put_number(to, 3, k.sides != BID ? price : 0);
         to = wire_put_number(wire_put_number(to, 5, m.n % 3), 10, k.sequence);
     } else if (k.type == TRADE) {
-        to = wire_put_number(wire_put_number(to, 1, 200), 7, k.sequence);
+        to = put_name(wire_put_number(to, 1, 200), 5, 'V', k.source); /* so that they add up */
+        to = wire_put_number(to, 7, k.sequence);
         to = put_name(put_name(put_name(to, 8, 't', k.trade_id), 12, 't', k.cancels), 13, 't',
                       k.corrects);
     }

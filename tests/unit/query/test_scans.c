@@ -21,6 +21,7 @@
 #include "base/protobuf/wire_copy.h"
 #include "proto/event.pb.h"
 #include "query/answer/answer.h"
+#include "query/bars/overlaps.h"
 #include "query/bars/standing.h"
 #include "query/engine/filter.h"
 #include "query/engine/symbols.h"
@@ -274,6 +275,12 @@ static int on_bar(void *arg, const struct bar_out *bar, uint32_t n)
     return export_bars(((struct asking *)arg)->export, bar, n);
 }
 
+/* The few trades of the source "other" are in doubt on most days. */
+static int prefer_feed(void *arg, struct settings_bars *ret)
+{
+    return settings_bars_take(ret, SETTINGS_PREFER_KEY, "feed") ? 0 : -EINVAL;
+}
+
 /* Appends the answer as CSV or Arrow, or the reason for its refusal. */
 static void ask(struct parts *p, struct question *q, bool uses_all_ways, struct buffer *out)
 {
@@ -284,12 +291,15 @@ static void ask(struct parts *p, struct question *q, bool uses_all_ways, struct 
     sluice_v1_QueryRequest *r = &q->request;
     struct standing standing = { 0 };
     struct market *market = NULL;
+    struct overlaps *overlaps = NULL;
     struct scans *scans = NULL;
     const struct answer_from from = { p,
                                       UINT64_MAX,
                                       &q->expiry,
                                       .market = &market,
+                                      .bars_setting = { .read = prefer_feed },
                                       .standing = &standing,
+                                      .overlaps = &overlaps,
                                       .scans = &scans,
                                       .watch = &q->watch };
     struct answer_sink sink = { &a, on_event, on_count, .bar = on_bar };
@@ -320,6 +330,7 @@ static void ask(struct parts *p, struct question *q, bool uses_all_ways, struct 
     assert_int_equal(export_end(a.export, true), 0);
     export_close(a.export);
     standing_fini(&standing);
+    overlaps_free(overlaps);
     market_free(market);
     scans_close(scans);
 }

@@ -29,7 +29,7 @@ BAR_WARNINGS = {
     "stored-bars-left-out": "stored bars were left out, because bars of this length cannot be made of them; ask for a "
                             "multiple of their length, or give type='trade'",
     "unchecked": "these bars are unchecked, because an earlier release has summed up some of their trades: they may "
-                 "count a trade twice, mix currencies or ignore sale conditions; vwap=True checks every trade",
+                 "mix currencies or ignore sale conditions; vwap=True checks every trade",
     "no-conditions": "the trades of a source have no sale conditions that the table can read, so they have all counted "
                      "in full; if that is right, give conditions='none', and if not, load them into that field",
     "utc-days": "these bars have the days of UTC, because no time zone is chosen; give time_zone or session, or set "

@@ -271,7 +271,8 @@ class Client:
               with_quote: bool = False, as_sent: bool = False, **options: object) -> Answer:
         """The events from `start` on and before `end`, in the order of their times.
 
-        Cancels and corrections are applied to their trades, unless `as_sent` asks for every row as it was sent.
+        Cancels and corrections are applied to their trades, and a trade that two sources have counts once, unless
+        `as_sent` asks for every row as it was sent. A doubtful copy is refused: choose its `source`.
         `with_quote` gives each trade with the quote that was in force. `options` are the other ones of
         docs/read/query.md, such as `time_zone="UTC"`, `order="newest"` or `group_by="symbol"`.
         """

@@ -43,8 +43,9 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
     ROW(ANY_QUERY, "as-of", "POINT", FLAG_TEXT(as_of), \
         "answer as if the log ended at this time, index or event id") \
     ROW(EVENTS, "as-sent", NULL, FLAG_BOOL(request.as_sent), \
-        "every row as it was sent, with cancels, corrections, unchanged trades\n" \
-        "and all revisions of bars (default: only the events that stand)") \
+        "every row as it was sent, with cancels, corrections, unchanged trades,\n" \
+        "second copies and all revisions of bars (default: only the events\n" \
+        "that stand, refused if two sources may have the same trades)") \
     ROW(EVENTS, "withdrawal", "N", FLAG_NUMBER(request.withdrawal, 1, UINT32_MAX), \
         "for admins: only the events that this withdrawal hides") \
     HEADING("\nWhat to print:") \

@@ -1,6 +1,7 @@
 /*
  * earlier_reading.c - see earlier_reading.h. A "move" is one way in which a reading may change
- * the times of all rows, and a "twin" is the stored event that a move finds for a sample.
+ * the times of all rows, and a "twin" is the stored event that a move finds for a sample. It reads
+ * the events as they were sent (query.h), including those that do not stand.
  */
 #include "trades/earlier_reading.h"
 

@@ -1,6 +1,7 @@
 /*
  * row_search.c - see row_search.h. A query gives the stored events in the order of time, and the
- * search merges them with the rows of the question, which have the same order.
+ * search merges them with the rows of the question, which have the same order. It reads them as
+ * they were sent (query.h), because it has to find cancelled trades and second copies, too.
  */
 #include "trades/row_search.h"
 

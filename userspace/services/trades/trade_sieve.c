@@ -185,7 +185,8 @@ static void trades_gather(struct trade_search *s, const struct block *b,
     struct trade_fields f;
     const struct trade_field *source = &f.event[sluice_v1_Event_source_tag];
 
-    s->query.request = (sluice_v1_QueryRequest){ .sources_count = 1,
+    s->query.request = (sluice_v1_QueryRequest){ .as_sent = true,
+                                                 .sources_count = 1,
                                                  .types_count = 1,
                                                  .types = { sluice_v1_EventType_TRADE } };
     s->n = 0;

@@ -56,7 +56,8 @@ static int refuse_unread(const struct check *c, int e)
 
 static int stop_at_first(void *arg, const struct event_out *event) { return 1; }
 
-/* Does the query find an event in these records? Returns 1, 0 or an error. */
+/* Does the query find an event in these records, even one that does not stand? Returns 1, 0 or an
+ * error. */
 static int has_event(const struct check *c, struct query q, uint64_t first, uint64_t last)
 {
     struct query_result result = { 0 };

@@ -19,6 +19,7 @@
 #include "query/answer/unreplaced.h"
 #include "query/bars/bars.h"
 #include "query/bars/dates.h"
+#include "query/bars/overlaps.h"
 #include "query/bars/standing.h"
 #include "query/market/market.h"
 #include "query/engine/filter.h"
@@ -42,6 +43,7 @@ struct asking {
     struct market *market;
     struct dates own_dates, *dates;
     struct standing standing;
+    struct overlaps *overlaps;
     struct query_result *result;
     const struct tiers_hole *hole;
 };
@@ -224,6 +226,40 @@ static int take_pattern(struct asking *a, char error[ANSWER_ERROR_BYTES])
     return 0;
 }
 
+static bool is_first_text(void *texts, const char *text, size_t bytes)
+{
+    return (*(unsigned *)texts)++ == 0;
+}
+
+/* Lets the layer that says what stands compare the sources of trades. Those that the request names
+ * add up, and a pattern for one source gets all its trades. */
+static int take_overlaps(struct asking *a, char error[ANSWER_ERROR_BYTES])
+{
+    const sluice_v1_QueryRequest *r = a->request;
+    struct overlaps **kept = a->from->overlaps ?: &a->overlaps, *o;
+    struct query *q = &a->query;
+    const struct pattern *p = a->matcher.pattern;
+    unsigned texts = 0;
+
+    if (r->as_sent || r->log_order || r->withdrawal != 0 || q->sources > 0 ||
+        r->market == sluice_v1_QueryRequest_Market_LATEST ||
+        r->market == sluice_v1_QueryRequest_Market_BOOK ||
+        (q->types > 0 && memchr(q->type, sluice_v1_EventType_TRADE, q->types) == NULL) ||
+        (p != NULL && (!pattern_may_match_type(p, "trade") ||
+                       pattern_texts_of(p, "source", is_first_text, &texts))))
+        return 0;
+    o = *kept = *kept ?: calloc(1, sizeof *o);
+    if (o == NULL)
+        return -ENOMEM;
+    o->query = q;
+    o->choices.setting = a->from->bars_setting;
+    o->choices.error = error;
+    o->is_limited = r->what == sluice_v1_QueryRequest_What_EVENTS && r->limit > 0;
+    o->never_refuses = r->what == sluice_v1_QueryRequest_What_BY_SOURCE;
+    q->overlaps = o;
+    return 0;
+}
+
 static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
     const sluice_v1_QueryRequest *r = a->request;
@@ -400,6 +436,16 @@ static struct query_reader reader_of(struct asking *a)
                                   .scans = a->from->scans };
 }
 
+/* An answer that will cover its whole range is refused before its first row. */
+static int check_overlaps(struct asking *a)
+{
+    struct overlaps *o = a->query.overlaps;
+
+    return o != NULL && !o->is_limited && o->width_ns == 0
+               ? overlaps_check(o, a->from->parts, a->result)
+               : 0;
+}
+
 static int give_events(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
     const sluice_v1_QueryRequest *r = a->request;
@@ -407,8 +453,9 @@ static int give_events(struct asking *a, char error[ANSWER_ERROR_BYTES])
     int e;
 
     if (r->market != sluice_v1_QueryRequest_Market_NO_MARKET)
-        return market_give(a->from->market ?: &a->market, a->from->parts, &a->query, r, &to,
-                           a->result);
+        return check_overlaps(a)
+                   ?: market_give(a->from->market ?: &a->market, a->from->parts, &a->query, r, &to,
+                                  a->result);
     if ((e = find_dates(a, error)) != 0)
         return e;
     dates_apply(a->dates, &a->query);
@@ -417,8 +464,9 @@ static int give_events(struct asking *a, char error[ANSWER_ERROR_BYTES])
                                a->result);
     if (r->as_sent || r->withdrawal != 0)
         return query_read(a->from->parts, &a->query, &to, a->result);
-    return standing_read(a->from->standing ?: &a->standing, a->from->parts, &a->query, &to,
-                         a->result);
+    return check_overlaps(a)
+               ?: standing_read(a->from->standing ?: &a->standing, a->from->parts, &a->query, &to,
+                                a->result);
 }
 
 static int give(struct asking *a, char error[ANSWER_ERROR_BYTES])
@@ -530,7 +578,7 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
     if (e == 0 && request->withdrawal != 0)
         e = take_withdrawal(a, error);
     if (e == 0)
-        e = give_and_count(a, error);
+        e = take_overlaps(a, error) ?: give_and_count(a, error);
     /* It may have left out the events of a type without asking the matcher. */
     const int outdated = e >= 0 ? matcher_check(&a->matcher) : 0;
 
@@ -556,6 +604,7 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
         refuse(error, e, query_sentence(e));
     market_free(a->market);
     standing_fini(&a->standing);
+    overlaps_free(a->overlaps);
     matcher_fini(&a->matcher);
     watch_list_fini(&a->of_pattern);
     free(a);

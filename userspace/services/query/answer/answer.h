@@ -34,6 +34,7 @@ struct answer_sink {
 
 struct dates;
 struct market;
+struct overlaps;
 struct standing;
 
 struct answer_from {
@@ -51,6 +52,7 @@ struct answer_from {
     struct bars_setting bars_setting;
     struct dates *dates;                /* for all slices; NULL: there is one */
     struct standing *standing;          /* the same */
+    struct overlaps **overlaps;         /* the same */
     struct scans **scans;               /* the same */
     bool counts_withdrawn;              /* for query_result.withdrawn */
     struct unreplaced_periods *periods; /* gets the times of those events; may be NULL */

@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "cluster/cluster.h"
 #include "net/heartbeat.h"
+#include "query/bars/overlaps.h"
 #include "query/follow/position.h"
 #include "query/market/market.h"
 #include "store/dedupe/archived.h"
@@ -117,6 +118,7 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
                                 .bars_setting = q->bars_setting,
                                 .dates = &q->dates,
                                 .standing = &q->standing,
+                                .overlaps = &q->overlaps,
                                 .scans = &q->scans,
                                 .hole = &q->hole };
 
@@ -413,6 +415,8 @@ void live_query_fini(struct live_query *q)
     market_free(q->market);
     bars_free(q->bars);
     standing_fini(&q->standing);
+    overlaps_free(q->overlaps);
+    q->overlaps = NULL;
     scans_close(q->scans);
     watch_list_fini(&q->watch);
 }

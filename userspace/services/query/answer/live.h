@@ -57,6 +57,7 @@ struct live_query {
     struct query_progress progress;    /* any thread may read it, also during a slice */
     struct dates dates;
     struct standing standing;
+    struct overlaps *overlaps;
     struct scans *scans;
     bool has_unread_dates; /* the caller has to tell it */
     uint64_t lag_ms;       /* of the node, before the first slice; UINT64_MAX: not known */

@@ -1,5 +1,6 @@
 /*
- * unreplaced.c - see unreplaced.h.
+ * unreplaced.c - see unreplaced.h. It reads the events as they were sent (query.h), so a second
+ * copy replaces nothing, and refuses nothing.
  */
 #include "query/answer/unreplaced.h"
 

@@ -35,8 +35,8 @@ const struct bar_warning_text bar_warning_texts[BAR_WARNINGS] = {
                                       "two loads with different time zones, so a volume may count "
                                       "twice; withdraw the wrong load" },
     [BARS_UNCHECKED] = { "unchecked", "these bars are unchecked, because an earlier release has "
-                                      "summed up some of their trades: they may count a trade "
-                                      "twice, mix currencies or ignore sale conditions; --vwap "
+                                      "summed up some of their trades: they may "
+                                      "mix currencies or ignore sale conditions; --vwap "
                                       "reads and checks every trade" },
     [BARS_NO_CONDITIONS] = { "no-conditions",
                              "the trades of a source have no sale conditions that the table can "

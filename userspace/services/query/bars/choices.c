@@ -17,7 +17,7 @@ int choices_read(struct choices *c)
     if (e == 0)
         return 0;
     return text_fail(c->error, CHOICES_ERROR_BYTES, -EAGAIN,
-                     "the settings bars.* cannot be read, so give --conditions, --calendar or "
-                     "--time-zone in their place: %s",
+                     "the settings bars.* and " SETTINGS_PREFER_KEY " cannot be read, so give "
+                     "--conditions, --calendar, --time-zone or --source in their place: %s",
                      strerror(-e));
 }

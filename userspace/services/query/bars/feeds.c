@@ -3,166 +3,314 @@
  */
 #include "query/bars/feeds.h"
 
-#include <assert.h>
 #include <strings.h>
 
 #include "base/alloc.h"
-#include "base/text.h"
-#include "base/text_fault.h"
 #include "net/trades/trade_exchanges.h"
-#include "query/bars/making.h"
-#include "query/index/format/traits.h"
+#include "proto/event.pb.h"
+#include "query/bars/bar_set.h"
+#include "query/bars/shared_symbols.h"
+#include "query/bars/search.h"
+#include "query/index/format/fields.h"
 
 static_assert(INDEX_SOURCE_BYTES < NAMES_BYTES_MAX, "the name of a source is terminated");
+static_assert(UINT64_MAX / INDEX_MINUTE_NS < UINT32_MAX / 2, "minutes have 32 bits");
 
 void feeds_fini(struct feeds *f)
 {
-    for (uint32_t i = 0; i < f->keys.n; i++)
+    for (uint32_t i = 0; i < f->n; i++)
         free(f->at[i].rival);
-    names_fini(&f->keys);
+    names_fini(&f->symbols);
+    names_fini(&f->names);
     free(f->at);
-    free(f->contested.at);
-    free(f->times.at);
+    free(f->slot);
+    free(f->contested);
+    *f = (struct feeds){ 0 };
 }
 
-/* --- sources and venues ----------------------------------------------------------------------- */
+/* --- venues ----------------------------------------------------------------------------------- */
 
-static uint8_t code_of(const struct name *venue)
+uint8_t feeds_venue_code(const char *source, size_t source_bytes, uint8_t venue)
 {
-    return traits_venue((const uint8_t *)venue->text, venue->bytes);
+    char text[INDEX_SOURCE_BYTES + 1] = "";
+    const char *exchange = trade_source_venue(memcpy(text, source, source_bytes));
+
+    return venue != VENUE_NONE ? venue : traits_venue((const uint8_t *)exchange, strlen(exchange));
 }
 
-int64_t feeds_venue(struct making *m, uint32_t source, const uint8_t *text, size_t bytes)
+int64_t feeds_venue(struct names *names, uint32_t *hint, uint32_t source, const uint8_t *text,
+                    size_t bytes)
 {
     if (bytes == 0) {
-        text = (const uint8_t *)trade_source_venue(m->names.at[source].text);
+        text = (const uint8_t *)trade_source_venue(names->at[source].text);
         bytes = strlen((const char *)text);
     }
-    return names_get_hinted(&m->names, &m->venue_hint, 0, text, bytes);
+    return names_get_hinted(names, hint, 0, text, bytes);
 }
 
-bool feeds_may_share_venue(const struct making *m, uint32_t venue, uint32_t other)
+bool feeds_may_share_venue(const struct names *names, uint32_t venue, uint32_t other)
 {
-    const struct name *a = &m->names.at[venue], *b = &m->names.at[other];
+    const struct name *a = &names->at[venue], *b = &names->at[other];
 
-    return venue == other || !traits_venues_compare(code_of(a), code_of(b)) ||
+    return venue == other ||
+           !traits_venues_compare(traits_venue((const uint8_t *)a->text, a->bytes),
+                                  traits_venue((const uint8_t *)b->text, b->bytes)) ||
            strncasecmp(a->text, b->text, sizeof a->text) == 0;
 }
 
-bool feeds_add_up(const struct making *m, uint32_t source, uint32_t other)
+/* --- the table -------------------------------------------------------------------------------- */
+
+static uint32_t *slot_of(const struct feeds *f, uint32_t symbol, uint32_t source, uint32_t day)
 {
-    return source == other || m->query.sources > 0 ||
-           trade_sources_are_matched(m->names.at[source].text, m->names.at[other].text);
+    const uint64_t golden = 0x9e3779b97f4a7c15u;
+
+    for (uint64_t i = ((symbol * golden + source) * golden + day) * golden >> 32;; i++) {
+        uint32_t *slot = &f->slot[i & (f->slots - 1)];
+        const struct feed *at = *slot != 0 ? &f->at[*slot - 1] : NULL;
+
+        if (at == NULL || (at->symbol == symbol && at->source == source && feeds_day(at) == day))
+            return slot;
+    }
 }
 
-int feeds_refuse(const struct making *m, const char *what, uint32_t symbol, uint32_t source,
-                 uint32_t other, uint64_t ns)
+struct feed *feeds_find(const struct feeds *f, uint32_t symbol, uint32_t source, uint64_t ns)
 {
-    const char *a = m->names.at[source].text, *b = m->names.at[other].text;
-    char time[TEXT_TIME_BYTES_MAX];
+    const uint32_t number = *slot_of(f, symbol, source, (uint32_t)(ns / FEEDS_DAY_NS));
 
-    text_time_put(time, ns);
-    return text_refuse(
-        m->error, MAKING_ERROR_BYTES,
-        "the sources %s and %s both have %s of %s at %.19sZ, which may be of the same "
-        "venue, and might count twice: choose one with --source, or name both to "
-        "add them up",
-        strcmp(a, b) < 0 ? a : b, strcmp(a, b) < 0 ? b : a, what, m->symbols.at[symbol].text, time);
+    return number != 0 ? &f->at[number - 1] : NULL;
 }
 
-/* --- feeds ------------------------------------------------------------------------------------ */
-
-int64_t feeds_get(struct making *m, uint32_t symbol, uint32_t source)
+static int make_room(struct feeds *f)
 {
-    struct feeds *f = &m->feeds;
-    const uint32_t key[] = { symbol, source }, known = f->keys.n;
-    int64_t number, venue;
-
-    if (known == QUERY_GROUPS_MAX)
-        return -E2BIG;
-    if (!ALLOC_GROW(f->at, f->room, known + 1))
+    if (!ALLOC_GROW(f->at, f->room, f->n + 1))
         return -ENOMEM;
-    if (symbol < known && f->at[symbol].symbol == symbol && f->at[symbol].source == source)
-        return symbol; /* as long as there is one source */
-    number = names_get_hinted(&f->keys, &f->hint, 0, key, sizeof key);
-    if (number != known)
-        return number;
-    f->at[number] = (struct feed){ .first_ns = UINT64_MAX, .symbol = symbol, .source = source };
-    venue = feeds_venue(m, source, NULL, 0);
-    if (venue < 0)
-        return venue;
-    f->at[number].source_venue = code_of(&m->names.at[venue]);
-    return number;
-}
-
-int feeds_note(struct making *m, uint32_t symbol, uint32_t source, uint8_t venue, uint64_t first_ns,
-               uint64_t last_ns)
-{
-    const int64_t number = feeds_get(m, symbol, source);
-    struct feed *f;
-
-    assert(first_ns <= last_ns);
-    if (number < 0)
-        return (int)number;
-    f = &m->feeds.at[number];
-    venue = venue != VENUE_NONE ? venue : f->source_venue;
-    f->venue = f->first_ns > f->last_ns || f->venue == venue ? venue : VENUE_SEVERAL;
-    f->first_ns = MIN(f->first_ns, first_ns);
-    f->last_ns = MAX(f->last_ns, last_ns);
-    return 0;
-}
-
-static int add_rival(struct making *m, uint32_t number, uint32_t other)
-{
-    struct feed *f = &m->feeds.at[number];
-
-    if (f->rivals == FEEDS_RIVALS_MAX || m->feeds.rivalries == QUERY_GROUPS_MAX)
-        return text_refuse(m->error, MAKING_ERROR_BYTES,
-                           "too many sources have trades of %s at the same time to compare them: "
-                           "name the wanted ones with --source",
-                           m->symbols.at[f->symbol].text);
-    if (!ALLOC_GROW(f->rival, f->rivals_room, f->rivals + 1))
-        return -ENOMEM;
-    f->rival[f->rivals++] = (struct rival){ other, m->feeds.rivalries };
-    return 0;
-}
-
-/* Contests these minutes of a symbol, and so many on each side. */
-static int contest_minutes(struct feeds *f, uint32_t symbol, uint64_t first_ns, uint64_t last_ns,
-                           uint64_t around)
-{
-    const uint64_t first = first_ns / INDEX_MINUTE_NS, end = last_ns / INDEX_MINUTE_NS + around + 1;
-    struct bar_span span = { (first - MIN(first, around)) * INDEX_MINUTE_NS,
-                             end <= UINT64_MAX / INDEX_MINUTE_NS ? end * INDEX_MINUTE_NS
-                                                                 : UINT64_MAX,
-                             symbol };
-    const int e = bar_cover_add(&f->contested, span);
-
-    span.key = 0;
-    return e ?: bar_cover_add(&f->times, span);
-}
-
-/* Contests a feed's first and last trades. If it repeats a neighbour, whether all of it or only the
- * end, then their ends have trades in common. */
-static int contest_ends(struct feeds *f, struct feed *feed)
-{
-    if (feed->has_neighbour)
+    if (2 * f->n < f->slots)
         return 0;
-    feed->has_neighbour = true;
-    return contest_minutes(f, feed->symbol, feed->first_ns, feed->first_ns, 1)
-               ?: contest_minutes(f, feed->symbol, feed->last_ns, feed->last_ns, 1);
+    free(f->slot);
+    f->slots = MAX(2 * f->slots, 64);
+    f->slot = calloc(f->slots, sizeof *f->slot);
+    for (uint32_t i = 0; f->slot != NULL && i < f->n; i++)
+        *slot_of(f, f->at[i].symbol, f->at[i].source, feeds_day(&f->at[i])) = i + 1;
+    return f->slot != NULL ? 0 : -ENOMEM;
 }
 
-/* Contests the time that both feeds have, and the trades around it that tell how they alternate.
- * b does not begin before a. If b only takes over from a, a minute of those is enough. */
-static int contest(struct making *m, const struct feed *a, const struct feed *b)
-{
-    const bool takes_over =
-        b->last_ns > a->last_ns && a->last_ns / INDEX_MINUTE_NS <= b->first_ns / INDEX_MINUTE_NS;
-    const uint64_t around =
-        takes_over ? 1 : (uint64_t)MIN(m->periods.length_s, PERIODS_DAY_S) / 60 + 1;
+/* --- the survey ------------------------------------------------------------------------------- */
 
-    return contest_minutes(&m->feeds, a->symbol, b->first_ns, MIN(a->last_ns, b->last_ns), around);
+struct reporter {
+    uint32_t source;
+    uint8_t venue;
+};
+
+struct surveying {
+    struct run *run;
+    struct feeds *feeds;
+    bool lists_shared;
+    /* Of the current index. */
+    const struct opened *part;
+    struct minutes range;
+    struct reporter *kind;
+    uint32_t room;
+    struct index_cache cache;
+};
+
+static int note(struct feeds *f, uint32_t symbol, struct reporter by, uint32_t minute,
+                uint64_t trades)
+{
+    const struct minutes here = { minute, minute + 1 };
+    const int e = make_room(f);
+
+    if (e < 0)
+        return e;
+    uint32_t *slot = slot_of(f, symbol, by.source, minute / FEEDS_DAY_MINUTES);
+
+    if (*slot == 0 && f->n == FEEDS_MAX)
+        return -E2BIG;
+    if (*slot == 0) {
+        f->at[f->n] = (struct feed){ .symbol = symbol, .source = by.source, .venue = by.venue };
+        *slot = ++f->n;
+    }
+    struct feed *feed = &f->at[*slot - 1];
+
+    feed->minutes = minutes_join(feed->minutes, here);
+    feed->venue = feed->venue == by.venue ? by.venue : VENUE_SEVERAL;
+    feed->trades = (uint32_t)MIN(feed->trades + trades, UINT32_MAX);
+    return 0;
+}
+
+static int name_reporter(struct feeds *f, const void *source, size_t bytes, uint8_t venue,
+                         struct reporter *ret)
+{
+    const int64_t number = names_get(&f->names, 0, source, bytes);
+
+    *ret = (struct reporter){ (uint32_t)number, feeds_venue_code(source, bytes, venue) };
+    return (int)MIN(number, 0);
+}
+
+static bool wants_symbol(const struct surveying *s, const void *text, size_t bytes)
+{
+    return !feeds_is_invented(text, bytes) && (!s->lists_shared || shared_symbols_has(text, bytes));
+}
+
+static int note_row(void *arg, uint32_t row)
+{
+    struct surveying *s = arg;
+    struct index_symbol name;
+    struct index_count count;
+    struct index_list l;
+    int64_t symbol = -1;
+    int e = index_get_symbol_next(s->part->index, &s->cache, row, &name);
+
+    if (e < 0 || !wants_symbol(s, name.name, name.name_bytes))
+        return e;
+    e = index_counts_open(&l, s->part->index, row);
+    while (e == 0 && (e = index_counts_next(&l, &count)) == 1 && count.minute < s->range.end) {
+        e = 0;
+        if (count.minute < s->range.first || !opened_wants(s->part, count.kind))
+            continue;
+        if (symbol < 0)
+            symbol = names_get(&s->feeds->symbols, 0, name.name, name.name_bytes);
+        e = symbol < 0 ? -ENOMEM
+                       : note(s->feeds, (uint32_t)symbol, s->kind[count.kind],
+                              (uint32_t)count.minute, count.events);
+    }
+    return MIN(e, 0);
+}
+
+/* The counts may include withdrawn trades. Those only make the query compare more minutes. */
+static int note_index(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
+{
+    struct surveying *s = arg;
+    const struct index *x = o->index;
+    int e = ALLOC_GROW(s->kind, s->room, x->header.kinds) ? 0 : -ENOMEM;
+
+    if (!opened_wants_any(o))
+        return e;
+    s->part = o;
+    s->range = minutes_of(from_ns, to_ns);
+    s->cache.number = 0;
+    for (uint32_t i = 0; e == 0 && i < x->header.kinds; i++) {
+        struct index_kind k;
+
+        if (opened_wants(o, i))
+            e = index_get_kind(x, i, &k)
+                    ?: name_reporter(s->feeds, k.source, k.source_bytes, k.venue, &s->kind[i]);
+    }
+    if (s->run->query->symbols > 0)
+        return e ?: query_rows(s->run->query, x, note_row, s);
+    for (uint32_t row = 1; e == 0 && row <= x->header.symbols; row++)
+        e = note_row(s, row);
+    return e;
+}
+
+static int note_scan(void *arg, struct scan *scan)
+{
+    struct surveying *s = arg;
+    int e = 0;
+
+    for (const struct scan_row *row = scan->row; e == 0 && row < scan->row + scan->rows; row++) {
+        const struct stripe_symbol *name = &scan->stripe->symbol[row->symbol];
+        struct event_out event;
+        struct index_fields f;
+        struct reporter by;
+
+        if (!wants_symbol(s, name->text, name->bytes) || (e = scan_event(scan, row, &event)) < 0)
+            continue;
+        index_fields_of(&f, &event);
+        const int64_t symbol = names_get(&s->feeds->symbols, 0, name->text, name->bytes);
+
+        e = symbol < 0 ? -ENOMEM
+                       : name_reporter(s->feeds, f.source, f.source_bytes,
+                                       traits_venue(f.trade.venue.at, f.trade.venue.bytes), &by);
+        e = e
+                ?: note(s->feeds, (uint32_t)symbol, by, (uint32_t)(row->time_ns / INDEX_MINUTE_NS),
+                        1);
+    }
+    return e;
+}
+
+static int note_stripes(void *arg, const struct part_list *stripes, uint64_t from_ns,
+                        uint64_t to_ns)
+{
+    struct surveying *s = arg;
+    const struct scan_wish wish = { .query = s->run->query,
+                                    .from_ns = from_ns,
+                                    .to_ns = to_ns,
+                                    .fields = EVENT_TOP_BIT(sluice_v1_Event_source_tag) |
+                                              EVENT_DETAIL_BIT(sluice_v1_Trade_venue_tag) };
+
+    return scans_visit(s->run, stripes, &wish, note_scan, s);
+}
+
+static int survey(void *arg, struct run *r)
+{
+    struct surveying *s = arg;
+
+    s->run = r;
+    feeds_fini(s->feeds);
+    return run_aggregate(
+        r, &(struct aggregate){ .add = note_index, .add_stripes = note_stripes, .arg = s });
+}
+
+int feeds_survey(struct feeds *f, struct parts *p, const struct query *q, bool lists_shared,
+                 struct query_result *result)
+{
+    const struct minutes whole = minutes_of(q->from_ns, q->to_ns); /* so that the counts answer */
+    struct surveying s = { .feeds = f, .lists_shared = lists_shared };
+    struct query trades = *q;
+
+    trades.from_ns = minutes_ns(whole.first);
+    trades.to_ns = minutes_ns(whole.end);
+    trades.amendments = AMENDMENTS_NONE;
+    const int e = search_run(p, &trades, result, survey, &s);
+
+    free(s.kind);
+    return e;
+}
+
+/* --- neighbours and rivals -------------------------------------------------------------------- */
+
+static int add_rival(struct feeds *f, struct feed *feed, const struct feed *other)
+{
+    const struct minutes near = { MAX(feed->minutes.first + 1, other->minutes.first) - 1,
+                                  MIN(feed->minutes.end, other->minutes.end + 1) };
+
+    if (!ALLOC_GROW(feed->rival, feed->rivals_room, feed->rivals + 1))
+        return -ENOMEM;
+    feed->rival[feed->rivals++] = (struct rival){ (uint32_t)(other - f->at), f->rivalries };
+    if (feeds_day(feed) == feeds_day(other)) /* else only their ends meet */
+        feed->shared = minutes_join(feed->shared, near);
+    return 0;
+}
+
+static bool meets(const struct feed *f, struct minutes range)
+{
+    return f->minutes.first < range.end && f->minutes.end > range.first;
+}
+
+/* Finds the neighbours and rivals of order[0] among the n - 1 feeds that follow it. */
+static int contest(struct feeds *f, const uint32_t *order, uint32_t n, struct minutes range)
+{
+    struct feed *a = &f->at[order[0]];
+    int e = 0;
+
+    for (uint32_t i = 1; e == 0 && i < n; i++) {
+        struct feed *b = &f->at[order[i]];
+        const uint32_t between = b->minutes.first - MIN(b->minutes.first, a->minutes.end);
+
+        if (b->symbol != a->symbol || between > FEEDS_ECHO_NS / INDEX_MINUTE_NS)
+            break;
+        if (a->source == b->source || !feeds_codes_may_meet(a->venue, b->venue) ||
+            (!meets(a, range) && !meets(b, range)))
+            continue;
+        a->has_neighbour = b->has_neighbour = true;
+        if (between == 0 && MAX(a->rivals, b->rivals) == FEEDS_RIVALS_MAX) {
+            f->crowded = a;
+        } else if (between == 0) {
+            e = add_rival(f, a, b) ?: add_rival(f, b, a);
+            e = ++f->rivalries > FEEDS_MAX ? -E2BIG : e;
+        }
+    }
+    return e;
 }
 
 static int by_symbol_and_beginning(const void *a, const void *b, void *feeds)
@@ -170,49 +318,30 @@ static int by_symbol_and_beginning(const void *a, const void *b, void *feeds)
     const struct feed *x = (const struct feed *)feeds + *(const uint32_t *)a;
     const struct feed *y = (const struct feed *)feeds + *(const uint32_t *)b;
 
-    return COMPARE(x->symbol, y->symbol) ?: COMPARE(x->first_ns, y->first_ns);
+    return COMPARE(x->symbol, y->symbol) ?: COMPARE(x->minutes.first, y->minutes.first);
 }
 
-/* Finds the rivals and neighbours of order[0] among the n - 1 feeds that follow it. */
-static int find_rivals(struct making *m, const uint32_t *order, uint32_t n)
+static int by_day(const void *a, const void *b, void *feeds)
 {
-    struct feed *a = &m->feeds.at[order[0]];
-    int e = 0;
-
-    for (uint32_t i = 1; e == 0 && i < n; i++) {
-        struct feed *b = &m->feeds.at[order[i]];
-        const uint64_t apart_ns = b->first_ns - MIN(b->first_ns, a->last_ns);
-
-        if (b->symbol != a->symbol || apart_ns > FEEDS_ECHO_NS)
-            break;
-        if ((traits_venues_compare(a->venue, b->venue) && a->venue != b->venue) ||
-            feeds_add_up(m, a->source, b->source))
-            continue;
-        e = contest_ends(&m->feeds, a) ?: contest_ends(&m->feeds, b);
-        if (e < 0 || apart_ns > FEEDS_NEAR_NS)
-            continue;
-        e = add_rival(m, order[0], order[i]) ?: add_rival(m, order[i], order[0]);
-        e = e ?: contest(m, a, b);
-        m->feeds.rivalries++;
-    }
-    return e;
+    return COMPARE(feeds_day((const struct feed *)feeds + *(const uint32_t *)a),
+                   feeds_day((const struct feed *)feeds + *(const uint32_t *)b));
 }
 
-int feeds_contest(struct making *m)
+int feeds_contest(struct feeds *f, struct minutes range)
 {
-    struct feeds *f = &m->feeds;
-    uint32_t *order = malloc((f->keys.n + 1) * sizeof *order);
+    uint32_t *order = f->contested = malloc((f->n + 1) * sizeof *order);
     int e = 0;
 
     if (order == NULL)
         return -ENOMEM;
-    for (uint32_t i = 0; i < f->keys.n; i++)
+    for (uint32_t i = 0; i < f->n; i++)
         order[i] = i;
-    qsort_r(order, f->keys.n, sizeof *order, by_symbol_and_beginning, f->at);
-    for (uint32_t i = 0; e == 0 && i < f->keys.n; i++)
-        e = find_rivals(m, order + i, f->keys.n - i);
-    free(order);
-    bar_cover_merge(&f->contested);
-    bar_cover_merge(&f->times);
+    qsort_r(order, f->n, sizeof *order, by_symbol_and_beginning, f->at);
+    for (uint32_t i = 0; e == 0 && i < f->n; i++)
+        e = contest(f, order + i, f->n - i, range);
+    for (uint32_t i = 0; i < f->n; i++)
+        if (f->at[order[i]].has_neighbour)
+            order[f->contested_n++] = order[i];
+    qsort_r(order, f->contested_n, sizeof *order, by_day, f->at);
     return e;
 }

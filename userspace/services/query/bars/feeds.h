@@ -1,71 +1,123 @@
 /*
- * feeds.h - finds the times in which two sources may report the same trades (docs/design/bars.md).
+ * feeds.h - finds the minutes in which two sources may report the same trades, from the indexes'
+ * counts (docs/design/bars.md#second-copies).
  *
- * A feed is the trades of one source in one symbol. Two feeds are rivals if their times meet, they
- * may have the same venue, and neither Sluice nor the user has said that they add up. If only their
- * times do not meet, they are neighbours, and one may repeat the other's trades with later times.
+ * A feed is the trades of one source in one symbol on one day of UTC. Two feeds are neighbours if
+ * they may have the same venue and are at most FEEDS_ECHO_NS apart, so that one may repeat the
+ * other's trades with later times. If their minutes meet, they are also rivals.
  *
  * Thread:  that of the query.
- * Memory:  200 bytes for each feed; at most QUERY_GROUPS_MAX feeds, and as many rivalries.
- * Errors:  -ENOMEM; -E2BIG; -EINVAL with a sentence.
+ * Memory:  about 150 bytes for each feed, of which there are at most FEEDS_MAX.
+ * Errors:  as query.h; -E2BIG: there are more feeds.
  */
 #ifndef SLUICE_STORE_BARS_FEEDS_H
 #define SLUICE_STORE_BARS_FEEDS_H
 
-#include "base/clock.h"
-#include "query/bars/cover.h"
-#include "query/index/format/names.h"
+#include <sys/param.h>
 
-#define FEEDS_NEAR_NS NS_PER_S /* two feeds may stamp one trade so differently */
+#include "base/clock.h"
+#include "query/engine/query.h"
+#include "query/index/format/names.h"
+#include "query/index/format/traits.h"
+
+#define FEEDS_DAY_NS      (86400 * NS_PER_S)
+#define FEEDS_DAY_MINUTES 1440u
+#define FEEDS_NEAR_NS     NS_PER_S /* two feeds may stamp one trade so differently */
 /* An echo is at most so much later: as much as a wrong time zone, and less than the night after
  * which a venue uses its trade ids again. */
 #define FEEDS_ECHO_NS    (14 * 3600 * NS_PER_S)
 #define FEEDS_RIVALS_MAX 64u /* of one feed */
+#define FEEDS_MAX        2000000u
 
-struct making;
+/* Minutes since 1970; `end` is not included. Zeros are an empty range. */
+struct minutes {
+    uint32_t first, end;
+};
+
+static inline struct minutes minutes_join(struct minutes a, struct minutes b)
+{
+    if (b.first >= b.end)
+        return a;
+    return a.end == 0 ? b : (struct minutes){ MIN(a.first, b.first), MAX(a.end, b.end) };
+}
+
+static inline struct minutes minutes_of(uint64_t from_ns, uint64_t to_ns)
+{
+    return (struct minutes){ (uint32_t)(from_ns / INDEX_MINUTE_NS),
+                             (uint32_t)((to_ns - 1) / INDEX_MINUTE_NS + 1) };
+}
+
+/* The time at which a minute begins, or UINT64_MAX. */
+static inline uint64_t minutes_ns(uint32_t minute)
+{
+    return minute <= UINT64_MAX / INDEX_MINUTE_NS ? minute * INDEX_MINUTE_NS : UINT64_MAX;
+}
 
 struct feed {
-    uint64_t first_ns, last_ns; /* no trade is outside these */
-    uint32_t symbol, source;
-    uint8_t venue;        /* of all its trades, as a code of traits.h */
-    uint8_t source_venue; /* the code for those that name none */
-    bool has_neighbour;   /* or a rival */
+    uint32_t symbol, source; /* numbers in feeds.symbols and feeds.names */
+    struct minutes minutes;  /* no trade is outside these */
+    struct minutes shared;   /* with its rivals */
+    struct minutes twins;    /* have the trades that were found in a rival, too */
+    uint32_t trades;         /* about so many */
     uint32_t rivals, rivals_room;
+    uint8_t venue; /* of all its trades, as a code of traits.h */
+    bool has_neighbour;
+    bool is_overruled; /* by a source that the setting prefers, so none of its trades stands */
     struct rival {
         uint32_t feed;
         uint32_t rivalry; /* a number that both feeds have for it */
     } * rival;
 };
 
+static inline uint32_t feeds_day(const struct feed *f)
+{
+    return f->minutes.first / FEEDS_DAY_MINUTES;
+}
+
 /* It begins as zeros. */
 struct feeds {
-    struct names keys; /* symbol and source */
+    struct names symbols, names; /* the latter: sources and venues */
     struct feed *at;
-    uint32_t room, hint, rivalries;
-    struct bar_cover contested; /* whole minutes, by symbol */
-    struct bar_cover times;     /* the same for all symbols together */
+    uint32_t n, room;
+    uint32_t *slot, slots; /* a hash table of their numbers + 1 */
+    uint32_t *contested;   /* the numbers of those with a neighbour, by day */
+    uint32_t contested_n, rivalries;
+    const struct feed *crowded; /* one that has more than FEEDS_RIVALS_MAX rivals, or NULL */
 };
 
-void feeds_fini(struct feeds *f);
+void feeds_fini(struct feeds *f); /* leaves zeros */
 
-/* Returns the number of a feed, which may be new, or an error. */
-int64_t feeds_get(struct making *m, uint32_t symbol, uint32_t source);
-/* Notes trades of this time. venue: their code. */
-int feeds_note(struct making *m, uint32_t symbol, uint32_t source, uint8_t venue, uint64_t first_ns,
-               uint64_t last_ns);
-/* After the last feeds_note(): finds the rivals and neighbours, and their contested times. */
-int feeds_contest(struct making *m);
+/* Finds the feeds in the query's range, symbols and sources. lists_shared: only those of
+ * shared_symbols_has(). Returns 0, 1 if the query has ended late or full, or an error. */
+int feeds_survey(struct feeds *f, struct parts *p, const struct query *q, bool lists_shared,
+                 struct query_result *result);
+/* Then finds the neighbours and rivals of the feeds that have a minute in this range. */
+int feeds_contest(struct feeds *f, struct minutes range);
+/* NULL: the survey has not met it. */
+struct feed *feeds_find(const struct feeds *f, uint32_t symbol, uint32_t source, uint64_t ns);
 
-/* These three take and return numbers of making.names. */
+/* Is it a symbol of `sluice send --generate`, whose senders each invent their own trades? */
+static inline bool feeds_is_invented(const char *symbol, size_t bytes)
+{
+    return bytes > 0 && symbol[bytes - 1] == '~';
+}
+
+/* --- venues ----------------------------------------------------------------------------------- */
+
+static inline bool feeds_codes_may_meet(uint8_t venue, uint8_t other)
+{
+    return venue == other || !traits_venues_compare(venue, other);
+}
+
+/* The code of a venue, or in place of VENUE_NONE that of the exchange for which the source is
+ * named. */
+uint8_t feeds_venue_code(const char *source, size_t source_bytes, uint8_t venue);
+
+/* The next two take and return numbers in `names`. */
 
 /* The venue that an event names, or else that of its source, or else "". Or -ENOMEM. */
-int64_t feeds_venue(struct making *m, uint32_t source, const uint8_t *text, size_t bytes);
-bool feeds_may_share_venue(const struct making *m, uint32_t venue, uint32_t other);
-/* Is it known that no event is in both sources? A source adds up with itself. */
-bool feeds_add_up(const struct making *m, uint32_t source, uint32_t other);
-
-/* Refuses the query, because the two sources have `what` of the symbol at that time. */
-int feeds_refuse(const struct making *m, const char *what, uint32_t symbol, uint32_t source,
-                 uint32_t other, uint64_t ns);
+int64_t feeds_venue(struct names *names, uint32_t *hint, uint32_t source, const uint8_t *text,
+                    size_t bytes);
+bool feeds_may_share_venue(const struct names *names, uint32_t venue, uint32_t other);
 
 #endif

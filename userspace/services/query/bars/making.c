@@ -28,8 +28,8 @@ void making_clear(struct making *m)
         free(m->stored[i].venue);
     m->stored_n = m->stored_keys = 0;
     m->has_hidden_trades = m->continues_stored = m->has_stored_venues = false;
-    feeds_fini(&m->feeds);
-    m->feeds = (struct feeds){ 0 };
+    free(m->contested.at);
+    m->contested = (struct bar_cover){ 0 };
 }
 
 void making_fini(struct making *m)

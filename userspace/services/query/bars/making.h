@@ -109,7 +109,7 @@ struct making {
     bool continues_stored;  /* trades may continue the stored bars of some symbol */
     bool has_stored_venues; /* a stored bar in the cover has a venue */
     struct bar_cover cover;
-    struct feeds feeds;
+    struct bar_cover contested; /* by symbol: the whole minutes that may have second copies */
     struct bar_set set;
 
     struct run run;

@@ -107,8 +107,9 @@ static int is_partly_stored(const struct row_kinds *k, uint32_t row, const struc
     struct index_symbol name;
     const int64_t symbol = index_get_symbol(k->part->index, row, &name)
                                ?: names_get(&m->symbols, 0, name.name, name.name_bytes);
-    const int64_t venue =
-        kind->venue == VENUE_NONE ? feeds_venue(m, kind->source, NULL, 0) : STORED_ANY_VENUE;
+    const int64_t venue = kind->venue == VENUE_NONE
+                              ? feeds_venue(&m->names, &m->venue_hint, kind->source, NULL, 0)
+                              : STORED_ANY_VENUE;
 
     if (symbol < 0 || venue < 0)
         return (int)MIN(symbol, venue);
@@ -150,21 +151,4 @@ uint32_t row_kinds_currency(const struct row_kinds *k, uint64_t minute)
             return kind->currency;
     }
     return 0;
-}
-
-int row_kinds_note(const struct row_kinds *k, uint32_t symbol, uint64_t first_ns, uint64_t last_ns)
-{
-    int e = 0;
-
-    for (uint32_t i = 0; e == 0 && i < k->n; i++) {
-        const struct row_kind *kind = &k->at[k->present[i]];
-        const uint64_t from_ns = MAX(first_ns, kind->first * INDEX_MINUTE_NS);
-        const uint64_t to_ns = last_ns / INDEX_MINUTE_NS > kind->last
-                                   ? (kind->last + 1) * INDEX_MINUTE_NS - 1
-                                   : last_ns;
-
-        if (from_ns <= to_ns)
-            e = feeds_note(k->making, symbol, kind->source, kind->venue, from_ns, to_ns);
-    }
-    return e;
 }

@@ -32,11 +32,9 @@ int row_kinds_open(struct row_kinds *k, struct making *m, const struct opened *o
 /* Says whether the bars of all wanted rows answer the query. */
 int row_kinds_suffice(struct row_kinds *k, bool *ret);
 
-/* Reads a row, for the next two. */
+/* Reads a row, for the next one. */
 int row_kinds_read(struct row_kinds *k, uint32_t row);
 /* The code of the currency in this minute. */
 uint32_t row_kinds_currency(const struct row_kinds *k, uint64_t minute);
-/* Notes the row's feeds, of which the trades from first_ns to last_ns have counted. */
-int row_kinds_note(const struct row_kinds *k, uint32_t symbol, uint64_t first_ns, uint64_t last_ns);
 
 #endif

@@ -8,6 +8,7 @@
 
 #include "base/alloc.h"
 #include "proto/event.pb.h"
+#include "query/bars/overlaps.h"
 #include "query/bars/search.h"
 #include "query/bars/superseded.h"
 #include "query/index/format/fields.h"
@@ -30,6 +31,11 @@ static bool may_change(const struct query *q)
     return wants(q, sluice_v1_EventType_TRADE) || wants(q, sluice_v1_EventType_BAR);
 }
 
+static struct overlaps *overlaps_of(const struct query *q)
+{
+    return wants(q, sluice_v1_EventType_TRADE) ? q->overlaps : NULL;
+}
+
 /* Applies all rules. -EMLINK: the window has too many changes, and a narrower one may not. */
 static int find_changes(struct standing *s, struct parts *p, const struct query *window,
                         struct query_result *result)
@@ -44,6 +50,8 @@ static int find_changes(struct standing *s, struct parts *p, const struct query 
         s->width_ns = WIDTH_NS_MIN; /* the week after it is the reason */
     if (e == 0 && wants(window, sluice_v1_EventType_BAR))
         e = superseded_drop(p, window, result, c);
+    if (e == 0 && overlaps_of(window) != NULL)
+        e = overlaps_drop(window->overlaps, p, window->from_ns, window->to_ns, result, c);
     return e ?: c->dropped > 0 ? changes_sort(c) : 0;
 }
 
@@ -63,12 +71,17 @@ static uint64_t next_width(const struct changes *c, uint64_t width_ns)
 static int move_window(struct standing *s, struct parts *p, const struct query *q, uint64_t ns,
                        bool newest_first, struct query_result *result)
 {
-    const uint64_t rest_ns = newest_first ? ns + 1 - q->from_ns : q->to_ns - ns;
+    struct overlaps *o = overlaps_of(q);
+    uint64_t rest_ns = newest_first ? ns + 1 - q->from_ns : q->to_ns - ns;
     struct query window = *q;
-    int e;
+    int e = o != NULL ? overlaps_judge(o, p, ns, newest_first, result) : 0;
 
     assert(q->from_ns <= ns && ns < q->to_ns && s->width_ns > 0);
     s->from_ns = s->to_ns = 0;
+    if (e != 0)
+        return e;
+    if (o != NULL)
+        rest_ns = MIN(rest_ns, newest_first ? ns + 1 - o->from_ns : o->to_ns - ns);
     for (;; s->width_ns /= WIDTH_GROWTH) {
         s->width_ns = MIN(s->width_ns, rest_ns);
         window.from_ns = newest_first ? ns + 1 - s->width_ns : ns;
@@ -102,16 +115,17 @@ struct giving {
 };
 
 /* Could any rule change this row? */
-static bool needs_window(const struct scan_row *row)
+static bool needs_window(const struct overlaps *o, const struct scan_row *row)
 {
-    return (row->flags & (ROW_IS_PLAIN | ROW_HAS_TRADE_ID)) != ROW_IS_PLAIN;
+    return (row->flags & (ROW_IS_PLAIN | ROW_HAS_TRADE_ID)) != ROW_IS_PLAIN ||
+           (o != NULL && (o->has_copies || !overlaps_has_judged(o, row->time_ns)));
 }
 
-static bool is_unchanged(const struct standing *s, const struct scan *scan,
-                         const struct scan_row *row)
+static bool is_unchanged(const struct standing *s, const struct overlaps *o,
+                         const struct scan *scan, const struct scan_row *row)
 {
     if (!is_in_window(s, row->time_ns))
-        return !needs_window(row);
+        return !needs_window(o, row);
     return !changes_may_have(&s->changes, row->time_ns) ||
            changes_of_row(&s->changes, scan, row) == NULL;
 }
@@ -136,6 +150,7 @@ static int on_rows(void *arg, struct scan *scan, const struct scan_row *row, uin
 {
     struct giving *g = arg;
     struct standing *s = g->standing;
+    struct overlaps *const o = overlaps_of(g->query);
     const struct scan_row *const end = row + n;
     int e = 0;
 
@@ -145,12 +160,15 @@ static int on_rows(void *arg, struct scan *scan, const struct scan_row *row, uin
     while (e == 0 && row < end) {
         const struct scan_row *first = row;
 
-        while (row < end && is_unchanged(s, scan, row))
+        while (row < end && is_unchanged(s, o, scan, row))
             row++;
         if (row > first) {
             e = scan_give(scan, first, (uint32_t)(row - first), g->to);
         } else if (is_in_window(s, row->time_ns)) {
             e = give_changed(g, scan, row++);
+        } else if (o != NULL && !overlaps_has_judged(o, row->time_ns)) {
+            g->error = overlaps_judge(o, g->parts, row->time_ns, g->to->newest_first, g->result);
+            e = g->error != 0;
         } else {
             g->error =
                 move_window(s, g->parts, g->query, row->time_ns, g->to->newest_first, g->result);

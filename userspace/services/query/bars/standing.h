@@ -1,14 +1,15 @@
 /*
  * standing.h - the layer that says what stands. It leaves out cancels, corrections and cancelled
  * trades, and gives a corrected trade its new values (amendments.h). It also leaves out the earlier
- * revisions of stored bars (superseded.h).
+ * revisions of stored bars (superseded.h), and with query.overlaps the second copies of trades
+ * (overlaps.h). The functions of query.h lie below the layer, and give every row as it was sent.
  *
  * The changes are found for a window of time, when the first event that may have changed needs
  * them. The windows grow, so that a page costs little and a long export needs few of them.
  *
  * Thread:  any; a struct standing has one owner.
  * Memory:  the changes of one window.
- * Errors:  as amendments.h.
+ * Errors:  as amendments.h and overlaps.h.
  */
 #ifndef SLUICE_STORE_BARS_STANDING_H
 #define SLUICE_STORE_BARS_STANDING_H

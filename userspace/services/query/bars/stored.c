@@ -14,6 +14,7 @@
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 #include "base/text_fault.h"
+#include "net/trades/trade_exchanges.h"
 #include "proto/event.pb.h"
 #include "query/bars/making.h"
 #include "query/bars/search.h"
@@ -256,7 +257,7 @@ bool stored_covers(const struct making *m, uint32_t symbol, uint32_t venue, uint
         const struct stored_venue *v = &m->stored[symbol].venue[i];
 
         if (bar_cover_meets(&m->cover, v->key, ns, ns) &&
-            (venue == STORED_ANY_VENUE || feeds_may_share_venue(m, v->venue, venue)))
+            (venue == STORED_ANY_VENUE || feeds_may_share_venue(&m->names, v->venue, venue)))
             return true;
     }
     return false;
@@ -270,7 +271,7 @@ bool stored_may_spare(const struct making *m, uint32_t symbol, uint32_t venue, u
 
         if (m->names.at[v->venue].bytes > 0 &&
             bar_cover_meets(&m->cover, v->key, first_ns, last_ns) &&
-            (venue == STORED_ANY_VENUE || !feeds_may_share_venue(m, v->venue, venue)))
+            (venue == STORED_ANY_VENUE || !feeds_may_share_venue(&m->names, v->venue, venue)))
             return true;
     }
     return false;
@@ -304,6 +305,27 @@ static bool are_equal(const struct stored *a, const struct stored *b)
            (a->currency == b->currency || a->currency == 0 || b->currency == 0);
 }
 
+static bool add_up(const struct making *m, uint32_t source, uint32_t other)
+{
+    return source == other || m->query.sources > 0 ||
+           trade_sources_are_matched(m->names.at[source].text, m->names.at[other].text);
+}
+
+static int refuse_different(const struct making *m, const struct stored *s,
+                            const struct stored *other)
+{
+    const char *a = m->names.at[s->source].text, *b = m->names.at[other->source].text;
+    char time[TEXT_TIME_BYTES_MAX];
+
+    text_time_put(time, s->ns);
+    return text_refuse(
+        m->error, MAKING_ERROR_BYTES,
+        "the sources %s and %s both have different stored bars of %s at %.19sZ, which may "
+        "be of the same venue, and might count twice: choose one with --source, or name "
+        "both to add them up",
+        strcmp(a, b) < 0 ? a : b, strcmp(a, b) < 0 ? b : a, m->symbols.at[s->symbol].text, time);
+}
+
 /* Returns 1 if this bar counts, 0 if another source's equal bar will count instead, or an error. */
 static int compare(const struct joining *j, const struct stored *s)
 {
@@ -313,13 +335,11 @@ static int compare(const struct joining *j, const struct stored *s)
     for (uint32_t i = j->symbol[s->symbol].first; i != 0; i = j->series[i - 1].next) {
         const struct stored *other = &j->series[i - 1].last;
 
-        if (!j->series[i - 1].waits || !overlap(s, other) ||
-            feeds_add_up(m, s->source, other->source) ||
-            !feeds_may_share_venue(m, s->venue, other->venue))
+        if (!j->series[i - 1].waits || !overlap(s, other) || add_up(m, s->source, other->source) ||
+            !feeds_may_share_venue(&m->names, s->venue, other->venue))
             continue;
         if (!are_equal(s, other))
-            return feeds_refuse(m, "different stored bars", s->symbol, s->source, other->source,
-                                s->ns);
+            return refuse_different(m, s, other);
         counts = 0;
     }
     return counts;
@@ -523,8 +543,9 @@ static int on_bar(void *arg, const struct event_out *event)
                       "follows bars of another length; choose one by its source, or with a "
                       "pattern like {\"lengthNs\": [60000000000]}");
     *length_ns = nominal_length_ns(&s);
-    market = feeds_venue(j->making, s.source, d.text[sluice_v1_Bar_venue_tag],
-                         detail_bytes(&d, sluice_v1_Bar_venue_tag));
+    market =
+        feeds_venue(&j->making->names, &j->making->venue_hint, s.source,
+                    d.text[sluice_v1_Bar_venue_tag], detail_bytes(&d, sluice_v1_Bar_venue_tag));
     if (market < 0)
         return (int)market;
     s.venue = (uint32_t)market;

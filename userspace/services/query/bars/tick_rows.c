@@ -153,9 +153,8 @@ static inline int add_sum(struct merging *g, const struct tick_sum *s, uint32_t 
     if (e == 1 || !has_one_bar(g, s) ||
         (!g->is_of_quotes && !ticks_are_ordinary(m, d->symbol, s->open_ns, s->close_ns)))
         return add_rows(g, s);
-    if (!g->is_of_quotes && (e = ticks_note(g->adding, d, s->open_ns, s->close_ns,
-                                            s->has_conditions, s->has_sequence)) < 0)
-        return e;
+    if (!g->is_of_quotes)
+        ticks_note(g->adding, d, s->has_conditions, s->has_sequence);
     if ((e = ticks_find_bar(m, d->symbol, g->calendar, s->open_ns, s->open_ns, &b)) <= 0)
         return e;
     if (b->currency != g->currency && (e = making_currency(m, b, g->currency)) < 0)

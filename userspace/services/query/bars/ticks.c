@@ -2,8 +2,8 @@
  * ticks.c - adds trades or quotes to their bars. It joins the one-minute bars of the indexes where
  * these answer the query. Everywhere else it scans stripes (tick_rows.c).
  *
- * If the first pass finds rivals or neighbours, a second one leaves out their contested minutes.
- * The trades of those are then read in the order of time, and compared (twins.h).
+ * The minutes that may have second copies of trades are left out of both. Their trades come from
+ * the layer that says what stands (standing.h).
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -12,10 +12,12 @@
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "proto/event.pb.h"
+#include "query/bars/overlaps.h"
 #include "query/bars/patch.h"
 #include "query/bars/row_kinds.h"
 #include "query/bars/ticks.h"
-#include "query/bars/twins.h"
+#include "query/bars/search.h"
+#include "query/bars/standing.h"
 #include "query/engine/scans.h"
 
 #define CONDITIONAL (SALE_FIRST | SALE_SAME_VENUE | SALE_OFFICIAL_OPEN | SALE_OFFICIAL_CLOSE)
@@ -35,10 +37,10 @@ struct adding {
     bool has_traits;         /* that part's index has them, and `kinds` is open */
     struct row_kinds kinds;
     struct index_list bars;
-    uint64_t first_ns, last_ns; /* of the trades that the current row's minutes have added */
-    uint64_t rechecked;         /* events */
-    bool has_contested;         /* the first pass is over */
-    struct twins *twins;        /* not NULL while the contested minutes are read */
+    uint64_t rechecked;     /* events */
+    struct bar_cover times; /* making.contested of all symbols together */
+    bool reads_contested;
+    int error; /* of such a trade; the engine would take it for its own */
 };
 
 /* --- single events ---------------------------------------------------------------------------- */
@@ -109,89 +111,59 @@ static int decide_conditions(struct making *m, const struct detail *d, uint64_t 
 /* Returns 1 if a stored bar takes this trade's place, 0, or an error. */
 static int is_stored(struct making *m, const struct detail *d, uint64_t ns)
 {
-    const int64_t venue = !m->has_stored_venues
-                              ? STORED_ANY_VENUE
-                              : feeds_venue(m, d->source, d->text[sluice_v1_Trade_venue_tag],
-                                            detail_bytes(d, sluice_v1_Trade_venue_tag));
+    const int64_t venue =
+        !m->has_stored_venues
+            ? STORED_ANY_VENUE
+            : feeds_venue(&m->names, &m->venue_hint, d->source, d->text[sluice_v1_Trade_venue_tag],
+                          detail_bytes(d, sluice_v1_Trade_venue_tag));
 
     return venue < 0 ? (int)venue : stored_covers(m, d->symbol, (uint32_t)venue, ns);
 }
 
-/* Returns 1 unless a twin of this trade has counted, or an error. */
-static int compare_trade(struct adding *a, const struct detail *d, const struct trade *t,
-                         uint64_t ns)
+void ticks_note(struct adding *a, const struct detail *d, bool has_conditions, bool has_sequence)
 {
-    struct making *m = a->making;
-    const struct calendar *c;
-    uint32_t venue;
-    const int e = venues_find(m, d, sluice_v1_Trade_venue_tag, &venue, &c);
-
-    if (e < 0)
-        return e;
-    making_period(m, c, ns);
-    return twins_take(a->twins, d, t, ns,
-                      m->period.is_open ? m->period.time_ns : m->period.from_ns);
-}
-
-int ticks_note(struct adding *a, const struct detail *d, uint64_t first_ns, uint64_t last_ns,
-               bool has_conditions, bool has_sequence)
-{
-    const uint8_t venue = traits_venue(d->text[sluice_v1_Trade_venue_tag],
-                                       detail_bytes(d, sluice_v1_Trade_venue_tag));
     struct name_facts *source = &a->making->facts[d->source];
 
     source->has_trades = true;
     source->has_conditions |= has_conditions;
     a->has_sequences |= has_sequence;
-    return a->has_contested ? 0
-                            : feeds_note(a->making, d->symbol, d->source, venue, first_ns, last_ns);
 }
 
-/* t is NULL for a cancelled trade, whose twin must not count either. */
+static bool is_taken_now(const struct adding *a, const struct detail *d, uint64_t ns)
+{
+    return bar_cover_meets(&a->making->contested, d->symbol, ns, ns) == a->reads_contested;
+}
+
 static int take_trade(struct adding *a, const struct detail *d, const struct trade *t, uint64_t ns)
 {
     struct making *m = a->making;
     int e;
 
-    if (bar_cover_meets(&m->feeds.contested, d->symbol, ns, ns) != (a->twins != NULL))
-        return 0;
     if (m->cover.n > 0 && (e = is_stored(m, d, ns)) != 0)
         return MIN(e, 0);
-    if (t != NULL && (t->rule & SALE_UNDECIDED) != 0 && (e = decide_conditions(m, d, ns)) < 0)
+    if ((t->rule & SALE_UNDECIDED) != 0 && (e = decide_conditions(m, d, ns)) < 0)
         return e;
-    if ((e = ticks_note(a, d, ns, ns, detail_bytes(d, TRADE(conditions)) > 0,
-                        d->number[TRADE(sequence)] != 0)) < 0)
-        return e;
-    if (a->twins != NULL && (e = compare_trade(a, d, t, ns)) <= 0)
-        return e;
-    return t != NULL ? add_trade(m, d, t, ns) : 0;
+    ticks_note(a, d, detail_bytes(d, TRADE(conditions)) > 0, d->number[TRADE(sequence)] != 0);
+    return add_trade(m, d, t, ns);
 }
 
 static int on_trade(void *arg, const struct event_out *event, bool matches)
 {
     struct adding *a = arg;
     struct making *m = a->making;
-    const struct change *change = amendments_change(&m->changes, event);
+    const struct change *change = a->reads_contested ? NULL : amendments_change(&m->changes, event);
     struct detail d;
     struct trade t;
-    int e = change != NULL && !change->is_cancelled
-                ? amendments_match(&m->changes, change, event, &m->query)
-                : matches;
+    int e = change != NULL ? amendments_match(&m->changes, change, event, &m->query) : matches;
 
     if (e == 1 && m->has_hidden_trades)
         e = making_is_trade(event);
     if (e == 1)
         e = making_detail(m, event, sluice_v1_Event_trade_tag, &d);
-    if (e <= 0 || !making_trade(m, &d, &t))
+    if (e <= 0 || !is_taken_now(a, &d, event->time_ns) || !making_trade(m, &d, &t))
         return MIN(e, 0);
     e = detail_bytes(&d, sluice_v1_Trade_conditions_tag) == 0 ? unread_check(m, &d, event) : 0;
-    if (e < 0)
-        return e;
-    return take_trade(a, &d,
-                      change == NULL         ? &t
-                      : change->is_cancelled ? NULL
-                                             : &change->trade,
-                      event->time_ns);
+    return e < 0 ? e : take_trade(a, &d, change == NULL ? &t : &change->trade, event->time_ns);
 }
 
 static int add_quote(struct making *m, const struct detail *d, uint64_t ns)
@@ -226,7 +198,7 @@ int ticks_take_detail(struct adding *a, const struct detail *d, uint64_t ns)
 
     if (a->making->query.type[0] == sluice_v1_EventType_QUOTE)
         return add_quote(a->making, d, ns);
-    return making_trade(a->making, d, &t) ? take_trade(a, d, &t, ns) : 0;
+    return is_taken_now(a, d, ns) && making_trade(a->making, d, &t) ? take_trade(a, d, &t, ns) : 0;
 }
 
 int ticks_take_event(void *adding, const struct event_out *event, bool matches)
@@ -257,9 +229,8 @@ static int add_minute(struct adding *a, uint32_t symbol, const struct index_bar 
 
     if (more->trades == 0) /* a patch has removed them */
         return 0;
-    if (!ticks_are_ordinary(m, symbol, ns, ns) &&
-        (bar_cover_meets(&m->feeds.contested, symbol, ns, ns) ||
-         stored_covers(m, symbol, STORED_ANY_VENUE, ns)))
+    if (!ticks_are_ordinary(m, symbol, ns, ns) && (bar_cover_meets(&m->contested, symbol, ns, ns) ||
+                                                   stored_covers(m, symbol, STORED_ANY_VENUE, ns)))
         return 0;
     e = ticks_find_bar(m, symbol, m->calendar, more->first_ns, more->first_ns, &b);
     if (e <= 0)
@@ -268,8 +239,6 @@ static int add_minute(struct adding *a, uint32_t symbol, const struct index_bar 
         making_warn(m, BARS_UNCHECKED);
     else if ((e = making_currency(m, b, row_kinds_currency(&a->kinds, more->minute))) < 0)
         return e;
-    a->first_ns = MIN(a->first_ns, more->first_ns);
-    a->last_ns = more->last_ns;
     m->result->events += more->trades;
     b->trades += more->trades;
     decimal_join(&b->volume, &more->volume);
@@ -292,15 +261,11 @@ static int add_row(void *arg, uint32_t row)
     if (e < 0)
         return e;
     e = a->has_traits ? row_kinds_read(&a->kinds, row) : 0;
-    a->first_ns = UINT64_MAX;
-    a->last_ns = 0;
     e = e ?: index_list_move(&a->bars, row);
     while (e == 0 && (e = index_bars_next(&a->bars, &bar)) == 1 && bar->first_ns < a->to_ns)
         e = bar->first_ns >= a->from_ns
                 ? add_minute(a, symbol, a->patch != NULL ? patch_apply(a->patch, &name, bar) : bar)
                 : 0;
-    if (e >= 0 && a->has_traits && !a->has_contested)
-        e = row_kinds_note(&a->kinds, symbol, a->first_ns, a->last_ns);
     return MIN(e, 0);
 }
 
@@ -439,62 +404,93 @@ static int add_all(struct making *m, void *arg)
 
 /* --- contested minutes ------------------------------------------------------------------------ */
 
-/* The pattern is asked here, because that of a corrected trade does not decide. */
-static int on_contested(void *arg, const struct event_out *event)
+/* Refuses twins that count differently, because nobody has said whose conditions are right. */
+static int check_conditions(struct making *m)
 {
-    const struct query *q = &((struct adding *)arg)->making->query;
-    const int matches = q->match != NULL ? q->match(q->match_arg, event) : 1;
+    const struct overlaps *o = m->query.overlaps;
+    const int e =
+        (o->unlike_rules & SALE_UNDECIDED) != 0 ? making_conditions(m) : o->unlike_rules != 0;
 
-    return matches < 0 ? matches : on_trade(arg, event, matches == 1);
+    return e == 1 ? overlaps_refuse(o, o->unlike[0], o->unlike[1]) : e;
 }
 
-/* Narrows the query to the contested symbols, if it has room for them. */
-static void choose_contested(const struct making *m, struct query *q)
+static int contest_feed(struct adding *a, const struct feed *f)
 {
-    const struct bar_cover *c = &m->feeds.contested;
+    struct making *m = a->making;
+    const struct name *symbol = &m->query.overlaps->feeds.symbols.at[f->symbol];
+    const struct minutes copies = overlaps_copies(f);
+    struct bar_span span = { minutes_ns(copies.first), minutes_ns(copies.end), 0 };
 
-    q->symbols = 0;
-    for (uint32_t i = 0; i < c->n; i++) {
-        if (i > 0 && c->at[i].key == c->at[i - 1].key)
-            continue;
-        if (q->symbols == QUERY_NAMES_MAX) {
-            assert(m->query.symbols == 0 || query_has_watch_list(&m->query));
-            q->symbols = m->query.symbols;
-            return;
-        }
-        memcpy(q->symbol[q->symbols++].text, m->symbols.at[c->at[i].key].text,
-               sizeof q->symbol[0].text);
+    if (copies.end == 0)
+        return 0;
+    const int e =
+        bar_cover_add(&a->times, span) ?: making_symbol(m, symbol->text, symbol->bytes, &span.key);
+
+    return e ?: bar_cover_add(&m->contested, span);
+}
+
+static int find_contested(struct adding *a)
+{
+    struct making *m = a->making;
+    struct overlaps *o = m->query.overlaps;
+    int e = 0;
+
+    overlaps_clear(o);
+    o->query = &m->query; /* each piece is judged by itself */
+    o->conditions = &m->conditions;
+    o->choices = m->choices;
+    for (uint64_t ns = m->query.from_ns; e == 0 && ns < m->query.to_ns; ns = o->to_ns) {
+        e = overlaps_judge(o, m->parts, ns, false, m->result);
+        m->choices = o->choices;
+        e = e ?: check_conditions(m);
+        for (uint32_t i = 0; e == 0 && i < o->feeds.contested_n; i++)
+            e = contest_feed(a, &o->feeds.at[o->feeds.contested[i]]);
     }
+    bar_cover_merge(&m->contested);
+    bar_cover_merge(&a->times);
+    return e;
+}
+
+static int on_contested(void *arg, const struct event_out *event)
+{
+    struct adding *a = arg;
+
+    a->error = on_trade(a, event, true);
+    return a->error != 0;
 }
 
 static int add_contested(struct adding *a)
 {
     struct making *m = a->making;
-    const struct bar_cover *times = &m->feeds.times;
+    struct search_symbols symbols = { 0 };
     struct query q = m->query;
     int e = 0;
 
-    a->twins = twins_open(m);
-    if (a->twins == NULL)
-        return -ENOMEM;
-    q.match = NULL;
-    choose_contested(m, &q);
-    for (uint32_t i = 0; e == 0 && i < times->n; i++) {
-        q.from_ns = MAX(times->at[i].from_ns, m->query.from_ns);
-        q.to_ns = MIN(times->at[i].until_ns, m->query.to_ns);
-        e = making_events(m, &q, on_contested, a);
+    for (const struct bar_span *s = m->contested.at; s < m->contested.at + m->contested.n; s++)
+        if (s == m->contested.at || s->key != s[-1].key)
+            search_symbols_add(&symbols, m->symbols.at[s->key].text, m->symbols.at[s->key].bytes);
+    search_symbols_apply(&symbols, &q);
+    a->reads_contested = true;
+    for (uint32_t i = 0; e == 0 && i < a->times.n; i++) {
+        struct query_reader to = { .each = on_contested, .arg = a, .fields = EVENT_ALL_FIELDS };
+        struct standing layer = { 0 };
+
+        q.from_ns = MAX(a->times.at[i].from_ns, m->query.from_ns);
+        q.to_ns = MIN(a->times.at[i].until_ns, m->query.to_ns);
+        e = search_read(&layer, m->parts, &q, &to, m->result);
+        e = a->error ?: e;
+        standing_fini(&layer);
     }
-    e = e ?: twins_end(a->twins);
-    twins_close(a->twins);
-    a->twins = NULL;
+    a->reads_contested = false;
+    watch_list_fini(&symbols.list);
     return e;
 }
 
-static int add_again(struct adding *a)
+static int add_ticks(struct adding *a)
 {
     struct making *m = a->making;
 
-    return making_run(m, &m->query, add_all, a) ?: m->feeds.times.n > 0 ? add_contested(a) : 0;
+    return making_run(m, &m->query, add_all, a) ?: a->times.n > 0 ? add_contested(a) : 0;
 }
 
 int ticks_add(struct making *m)
@@ -507,11 +503,11 @@ int ticks_add(struct making *m)
                            !m->cover.divides_minutes && m->request->bar_conditions[0] == '\0' &&
                            (m->calendars == NULL || m->calendar != NULL),
     };
-    int e = making_run(m, &m->query, add_all, &a) ?: feeds_contest(m);
+    int e = m->query.type[0] == sluice_v1_EventType_TRADE && m->query.overlaps != NULL
+                ? find_contested(&a)
+                : 0;
 
-    a.has_contested = true;
-    if (e == 0 && m->feeds.times.n > 0)
-        e = add_again(&a);
+    e = e ?: add_ticks(&a);
 #ifdef PLANT_BARS_TIES_BY_SEGMENT
     a.has_sequences = false;
 #endif
@@ -526,7 +522,8 @@ int ticks_add(struct making *m)
             e = making_stale(m, b->symbol, b->close.ns);
     }
     if (e == 0 && has_ties)
-        e = add_again(&a);
+        e = add_ticks(&a);
+    free(a.times.at);
     row_kinds_fini(&a.kinds);
     unpacked_put(a.patch);
     return e;

@@ -81,15 +81,14 @@ static inline uint32_t ticks_quote_venue(const struct detail *d)
 /* Each adds one trade or quote. A trade's detail has not been cancelled or corrected. */
 int ticks_take_event(void *adding, const struct event_out *event, bool matches);
 int ticks_take_detail(struct adding *a, const struct detail *d, uint64_t ns);
-/* Notes trades of these times, which the caller adds to their bars. */
-int ticks_note(struct adding *a, const struct detail *d, uint64_t first_ns, uint64_t last_ns,
-               bool has_conditions, bool has_sequence);
+/* Notes trades which the caller adds to their bars. */
+void ticks_note(struct adding *a, const struct detail *d, bool has_conditions, bool has_sequence);
 
 /* Do a symbol's trades of these times count, whatever stored bars and other sources have? */
 static inline bool ticks_are_ordinary(const struct making *m, uint32_t symbol, uint64_t first_ns,
                                       uint64_t last_ns)
 {
-    const struct bar_cover *contested = &m->feeds.contested;
+    const struct bar_cover *contested = &m->contested;
 
     return m->cover.n == 0 &&
            (contested->n == 0 || !bar_cover_meets(contested, symbol, first_ns, last_ns));

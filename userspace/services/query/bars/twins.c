@@ -1,7 +1,7 @@
 /*
  * twins.c - keeps each trade for FEEDS_NEAR_NS, in which a twin can find it by its id. Then it
  * follows the turns in which two rivals have reported their other trades. A sample of the older
- * trades stays, in which an echo finds its original. One echo is enough to refuse the query.
+ * trades stays, in which an echo finds its original. One echo is enough for a doubt.
  */
 #include "query/bars/twins.h"
 
@@ -9,25 +9,12 @@
 #include <xxhash.h>
 
 #include "base/alloc.h"
-#include "base/text_fault.h"
-#include "proto/event.pb.h"
+#include "net/trades/trade_exchanges.h"
 
-#define GENERATED_END '~' /* GENERATE_SYMBOL_END of cli/generate/generate.h */
-#define BUCKETS       65536u
-#define ECHO_PLACES   32768u
-#define CHAIN_MAX     1024u /* of trades that are looked at, if a feed gives all the same id */
-#define VENUES_MAX    32u   /* a feed with more may have any */
-
-struct sale {
-    __int128 price;
-    unsigned __int128 size; /* of 10^-18 */
-    uint64_t ns, bar_ns;
-    uint64_t id;       /* a hash of its symbol and trade id; 0: it has no trade id */
-    uint64_t previous; /* the number of the sale before it in its bucket, plus 1 */
-    uint64_t twins;    /* a bit for each rival of its feed that has had a twin */
-    uint32_t feed, venue, currency, rule;
-    bool is_void;
-};
+#define BUCKETS         65536u
+#define ECHO_PLACES_MAX 32u   /* of one symbol and day */
+#define CHAIN_MAX       1024u /* of trades that are looked at, if a feed gives all the same id */
+#define VENUES_MAX      32u   /* a feed with more may have any */
 
 /* The consecutive trades without twins that one of two rivals has had last. */
 struct turn {
@@ -37,6 +24,8 @@ struct turn {
     bool follows_rival;    /* the rival has had a trade before it */
     bool begins_close;     /* to that trade */
     bool has_shared_venue; /* the rival may report the venue of one of its trades */
+    bool has_had_brief;    /* one of the two has had a brief turn before */
+    bool may_alternate;
 };
 
 struct venues {
@@ -50,35 +39,57 @@ struct original {
     uint32_t feed, venue;
 };
 
-/* The first original stays for FEEDS_ECHO_NS, so that no number of trades hides a late echo. */
+/* The first original stays for FEEDS_ECHO_NS, and so does the last one of the feed before. So no
+ * number of trades hides an echo of a feed's beginning or end. */
 struct echo_place {
-    struct original first, last;
+    struct original first, before, last;
+};
+
+/* The originals of one symbol on one day. */
+struct sample {
+    struct echo_place *place;
+    uint32_t places, day;
+};
+
+struct samples {
+    struct sample earlier, latest;
 };
 
 struct twins {
-    struct making *making;
-    uint32_t feeds;
-    struct venues *venues; /* of each feed, so far */
-    struct turn *turn;     /* of each rivalry */
+    const struct feeds *feeds;
+    struct twins_listener to;
+    struct venues *venues;   /* of each feed, so far */
+    struct turn *turn;       /* of each rivalry */
+    struct samples *samples; /* of each symbol */
+    uint32_t symbols;
     /* The sales from `oldest` to `next` wait. They are numbered from 0, and at[0] is `base`. */
     struct sale *at;
     uint64_t base, oldest, next;
     uint32_t room;
     uint64_t bucket[BUCKETS]; /* the number of its last sale, plus 1 */
-    struct echo_place place[ECHO_PLACES];
 };
 
-struct twins *twins_open(struct making *m)
+/* Turns tell nothing about feeds of two days, or of sources whose senders leave out each other's
+ * trades. */
+static bool may_alternate(const struct feeds *f, const struct feed *a, const struct feed *b)
+{
+    return feeds_day(a) != feeds_day(b) ||
+           trade_sources_are_matched(f->names.at[a->source].text, f->names.at[b->source].text);
+}
+
+struct twins *twins_open(const struct feeds *f, struct twins_listener to)
 {
     struct twins *t = calloc(1, sizeof *t);
 
     if (t == NULL)
         return NULL;
-    t->making = m;
-    t->feeds = m->feeds.keys.n;
-    t->venues = calloc(t->feeds, sizeof *t->venues);
-    t->turn = calloc(m->feeds.rivalries + 1, sizeof *t->turn);
-    if (t->venues != NULL && t->turn != NULL)
+    t->feeds = f;
+    t->to = to;
+    t->symbols = f->symbols.n;
+    t->venues = calloc(f->n, sizeof *t->venues);
+    t->turn = calloc(f->rivalries + 1, sizeof *t->turn);
+    t->samples = calloc(t->symbols, sizeof *t->samples);
+    if (t->venues != NULL && t->turn != NULL && t->samples != NULL)
         return t;
     twins_close(t);
     return NULL;
@@ -88,22 +99,25 @@ void twins_close(struct twins *t)
 {
     if (t == NULL)
         return;
+    for (uint32_t i = 0; t->samples != NULL && i < t->symbols; i++) {
+        free(t->samples[i].earlier.place);
+        free(t->samples[i].latest.place);
+    }
+    free(t->samples);
     free(t->venues);
     free(t->turn);
     free(t->at);
     free(t);
 }
 
-/* Returns 0 for the symbols of `sluice send --generate`, whose senders each invent their trades. */
-static int refuse(const struct twins *t, const struct sale *a, const struct sale *b)
+static const struct feed *feed_of(const struct twins *t, const struct sale *s)
 {
-    const struct feed *feed = t->making->feeds.at;
-    const struct name *symbol = &t->making->symbols.at[feed[a->feed].symbol];
+    return &t->feeds->at[s->report.feed];
+}
 
-    if (symbol->bytes > 0 && symbol->text[symbol->bytes - 1] == GENERATED_END)
-        return 0;
-    return feeds_refuse(t->making, "trades", feed[a->feed].symbol, feed[a->feed].source,
-                        feed[b->feed].source, MAX(a->ns, b->ns));
+static bool may_share_venue(const struct twins *t, uint32_t venue, uint32_t other)
+{
+    return feeds_may_share_venue(&t->feeds->names, venue, other);
 }
 
 /* --- echoes ----------------------------------------------------------------------------------- */
@@ -116,30 +130,50 @@ static uint64_t echo_key(const struct sale *s)
     return s->id == 0 || s->is_void ? 0 : XXH3_64bits_withSeed(values, sizeof values, s->id) ?: 1;
 }
 
-static void note_original(struct twins *t, const struct sale *s)
+static int note_original(struct twins *t, const struct sale *s)
 {
-    const struct original o = { echo_key(s), s->ns, s->feed, s->venue };
-    struct echo_place *p = &t->place[o.key % ECHO_PLACES];
+    const struct original o = { echo_key(s), s->report.ns, s->report.feed, s->venue };
+    struct samples *both = &t->samples[feed_of(t, s)->symbol];
+    const uint32_t day = (uint32_t)(o.ns / FEEDS_DAY_NS);
 
-    if (o.key != 0)
-        *(p->first.key == 0 || s->ns - p->first.ns > FEEDS_ECHO_NS ? &p->first : &p->last) = o;
+    if (o.key == 0)
+        return 0;
+    if (both->latest.place == NULL || both->latest.day != day) {
+        const uint32_t places = MIN(feed_of(t, s)->trades, ECHO_PLACES_MAX);
+
+        free(both->earlier.place);
+        both->earlier = both->latest;
+        both->latest = (struct sample){ calloc(places, sizeof(struct echo_place)), places, day };
+        if (both->latest.place == NULL)
+            return -ENOMEM;
+    }
+    struct echo_place *p = &both->latest.place[o.key % both->latest.places];
+
+    if (p->first.key == 0 || o.ns - p->first.ns > FEEDS_ECHO_NS)
+        p->first = o;
+    if (p->last.feed != o.feed)
+        p->before = p->last;
+    p->last = o;
+    return 0;
 }
 
-/* Returns an error if another feed has had this trade at an earlier time, or else 0. */
-static int check_echo(const struct twins *t, const struct sale *s)
+/* Reports a doubt if another source has had this trade at an earlier time. */
+static int check_echo(const struct twins *t, const struct sample *sample, const struct sale *s,
+                      uint64_t key)
 {
-    const struct making *m = t->making;
-    const uint64_t key = echo_key(s);
-    const struct echo_place *p = &t->place[key % ECHO_PLACES];
-    const struct original *both[] = { &p->first, &p->last };
+    if (key == 0 || sample->place == NULL)
+        return 0;
+    const struct echo_place *p = &sample->place[key % sample->places];
+    const struct original *all[] = { &p->first, &p->before, &p->last };
 
-    for (unsigned i = 0; key != 0 && i < 2; i++) {
-        const struct original *o = both[i];
+    for (unsigned i = 0; i < sizeof all / sizeof *all; i++) {
+        const struct original *o = all[i];
 
-        if (o->key == key && s->ns - o->ns <= FEEDS_ECHO_NS &&
-            !feeds_add_up(m, m->feeds.at[o->feed].source, m->feeds.at[s->feed].source) &&
-            feeds_may_share_venue(m, o->venue, s->venue))
-            return refuse(t, &(struct sale){ .feed = o->feed }, s);
+        if (o->key == key && s->report.ns - o->ns <= FEEDS_ECHO_NS &&
+            t->feeds->at[o->feed].source != feed_of(t, s)->source &&
+            may_share_venue(t, o->venue, s->venue))
+            return t->to.on_doubt(t->to.arg, (struct report){ .ns = o->ns, .feed = o->feed },
+                                  s->report);
     }
     return 0;
 }
@@ -160,66 +194,81 @@ static bool may_report(const struct twins *t, uint32_t feed, uint32_t venue)
     const struct venues *v = &t->venues[feed];
 
     for (uint32_t i = 0; i < v->n; i++)
-        if (feeds_may_share_venue(t->making, v->at[i], venue))
+        if (may_share_venue(t, v->at[i], venue))
             return true;
     return v->n == VENUES_MAX;
 }
 
 static bool are_close(const struct sale *a, const struct sale *later)
 {
-    return a->bar_ns == later->bar_ns || later->ns - a->ns < FEEDS_NEAR_NS;
+    return a->report.ns / INDEX_MINUTE_NS == later->report.ns / INDEX_MINUTE_NS ||
+           later->report.ns - a->report.ns < FEEDS_NEAR_NS;
 }
 
-/* Does the rival's trade s, which ends this turn, show that both feeds report at the same time? */
-static bool is_concurrent(const struct twins *t, const struct turn *turn, const struct sale *s)
+/* Does the rival's trade s, which ends this turn, look like a copy of the turn's last trade? */
+static bool repeats(const struct twins *t, const struct turn *turn, const struct sale *s)
 {
     const struct sale *last = &turn->last;
-    const bool is_brief = last->ns - turn->first_ns < FEEDS_NEAR_NS;
+    const uint64_t later_ns = s->report.ns - last->report.ns;
     const bool is_alike =
-        s->price == last->price && s->size == last->size && s->ns - last->ns < FEEDS_NEAR_NS;
+        s->price == last->price && s->size == last->size && later_ns < FEEDS_NEAR_NS;
 
-    if ((s->ns == last->ns || (is_alike && turn->trades <= 2)) &&
-        feeds_may_share_venue(t->making, last->venue, s->venue))
-        return true;
-    return turn->follows_rival && is_brief && (turn->begins_close || are_close(last, s)) &&
-           (turn->has_shared_venue || may_report(t, last->feed, s->venue));
+    return (later_ns == 0 || (is_alike && turn->trades <= 2)) &&
+           may_share_venue(t, last->venue, s->venue);
+}
+
+/* Does the rival's trade s end a turn of less than a second, which has followed one of its own? */
+static bool is_brief(const struct twins *t, const struct turn *turn, const struct sale *s)
+{
+    return turn->follows_rival && turn->last.report.ns - turn->first_ns < FEEDS_NEAR_NS &&
+           (turn->has_shared_venue || may_report(t, turn->last.report.feed, s->venue));
 }
 
 static int take_turn(struct twins *t, const struct rival *rival, const struct sale *s)
 {
     struct turn *turn = &t->turn[rival->rivalry];
+    int e = 0;
 
-    if (turn->trades > 0 && turn->last.feed != s->feed) {
-        const int e = is_concurrent(t, turn, s) ? refuse(t, &turn->last, s) : 0;
+    if (turn->first_ns == 0)
+        turn->may_alternate = may_alternate(t->feeds, feed_of(t, s), &t->feeds->at[rival->feed]);
+    if (turn->trades > 0 && turn->last.report.feed != s->report.feed && !turn->may_alternate) {
+        const bool brief = is_brief(t, turn, s);
 
-        if (e < 0)
-            return e;
+        /* A backup feed may stand in for one rare trade, but not twice, and not within a minute. */
+        if (repeats(t, turn, s) ||
+            (brief && (turn->has_had_brief || turn->begins_close || are_close(&turn->last, s))))
+            e = t->to.on_doubt(t->to.arg, turn->last.report, s->report);
+        turn->has_had_brief |= brief;
         turn->follows_rival = true;
         turn->trades = 0;
     }
     if (turn->trades++ == 0) {
-        turn->first_ns = s->ns;
+        turn->first_ns = s->report.ns;
         turn->begins_close = turn->follows_rival && are_close(&turn->last, s);
         turn->has_shared_venue = false;
     }
     turn->has_shared_venue = turn->has_shared_venue || may_report(t, rival->feed, s->venue);
     turn->last = *s;
-    return 0;
+    return e;
 }
 
 /* Judges the oldest sale. One with a twin is a trade of both rivals, and so ends their turn. */
 static int judge(struct twins *t)
 {
     const struct sale *s = &t->at[t->oldest++ - t->base];
-    const struct feed *f = &t->making->feeds.at[s->feed];
-    int e = 0;
+    const struct feed *f = feed_of(t, s);
+    int e = note_original(t, s);
 
-    note_original(t, s);
     for (uint32_t i = 0; e == 0 && i < f->rivals; i++) {
-        if ((s->twins >> i & 1) != 0)
-            t->turn[f->rival[i].rivalry] = (struct turn){ .last = *s, .follows_rival = true };
-        else if (!s->is_void)
+        struct turn *turn = &t->turn[f->rival[i].rivalry];
+
+        if ((s->twins >> i & 1) != 0) {
+            turn->last = *s;
+            turn->follows_rival = true;
+            turn->trades = 0;
+        } else if (!s->is_void) {
             e = take_turn(t, &f->rival[i], s);
+        }
     }
     return e;
 }
@@ -238,8 +287,8 @@ int twins_end(struct twins *t)
 /* The times may differ as those of a stream and its daily file do (docs/design/trades.md). */
 static bool are_twins(const struct sale *a, const struct sale *later)
 {
-    return later->ns / NS_PER_MS - a->ns / NS_PER_MS <= 1 && a->is_void == later->is_void &&
-           a->price == later->price && a->size == later->size && a->rule == later->rule &&
+    return later->report.ns / NS_PER_MS - a->report.ns / NS_PER_MS <= 1 &&
+           a->is_void == later->is_void && a->price == later->price && a->size == later->size &&
            (a->currency == later->currency || a->currency == 0 || later->currency == 0);
 }
 
@@ -253,7 +302,7 @@ static uint64_t rival_bit(const struct feed *f, uint32_t rival)
     return 0;
 }
 
-/* Returns 1 if s has a twin, 0 if no rival has its id, or an error if one has it otherwise. */
+/* Returns 1 if s has a twin, 0 or an error. A rival that has its id otherwise is a doubt. */
 static int find_twin(struct twins *t, const struct sale *s)
 {
     const struct sale *different = NULL;
@@ -261,19 +310,18 @@ static int find_twin(struct twins *t, const struct sale *s)
 
     for (unsigned i = 0; link > t->oldest && i < CHAIN_MAX; i++) {
         struct sale *other = &t->at[link - 1 - t->base];
-        const uint64_t bit =
-            other->id == s->id ? rival_bit(&t->making->feeds.at[other->feed], s->feed) : 0;
+        const uint64_t bit = other->id == s->id ? rival_bit(feed_of(t, other), s->report.feed) : 0;
 
         link = other->previous;
-        if ((bit & ~other->twins) == 0 || !feeds_may_share_venue(t->making, other->venue, s->venue))
+        if ((bit & ~other->twins) == 0 || !may_share_venue(t, other->venue, s->venue))
             continue;
         if (are_twins(other, s)) {
             other->twins |= bit;
-            return 1;
+            return t->to.on_twin(t->to.arg, other, s) ?: 1;
         }
         different = other;
     }
-    return different != NULL ? refuse(t, different, s) : 0;
+    return different != NULL ? t->to.on_doubt(t->to.arg, different->report, s->report) : 0;
 }
 
 static int keep(struct twins *t, const struct sale *s)
@@ -281,9 +329,7 @@ static int keep(struct twins *t, const struct sale *s)
     const uint64_t waiting = t->next - t->oldest;
 
     if (waiting == QUERY_GROUPS_MAX)
-        return text_refuse(t->making->error, MAKING_ERROR_BYTES,
-                           "several sources have too many trades in one second to compare them: "
-                           "name the wanted ones with --source");
+        return -E2BIG;
     if (t->oldest - t->base > waiting) {
         memmove(t->at, t->at + (t->oldest - t->base), waiting * sizeof *t->at);
         t->base = t->oldest;
@@ -296,39 +342,23 @@ static int keep(struct twins *t, const struct sale *s)
     return 0;
 }
 
-int twins_take(struct twins *t, const struct detail *d, const struct trade *trade, uint64_t ns,
-               uint64_t bar_ns)
+int twins_take(struct twins *t, struct sale *s)
 {
-    struct making *m = t->making;
-    const int64_t feed = feeds_get(m, d->symbol, d->source);
-    const int64_t venue = feeds_venue(m, d->source, d->text[sluice_v1_Trade_venue_tag],
-                                      detail_bytes(d, sluice_v1_Trade_venue_tag));
-    const size_t id_bytes = detail_bytes(d, sluice_v1_Trade_trade_id_tag);
-    struct sale s = { .ns = ns,
-                      .bar_ns = bar_ns,
-                      .feed = (uint32_t)feed,
-                      .venue = (uint32_t)venue,
-                      .currency = detail_currency(d, sluice_v1_Trade_currency_tag),
-                      .is_void = trade == NULL };
-    int e = (int)MIN(MIN(feed, venue), 0);
+    const struct samples *samples = &t->samples[feed_of(t, s)->symbol];
+    int e = 0;
 
-    if (e < 0 || !m->feeds.at[feed].has_neighbour)
-        return e ?: 1;
-    assert(feed < t->feeds);
-    while (e == 0 && t->oldest < t->next && ns - t->at[t->oldest - t->base].ns >= FEEDS_NEAR_NS)
+    assert(feed_of(t, s)->has_neighbour);
+    while (e == 0 && t->oldest < t->next &&
+           s->report.ns - t->at[t->oldest - t->base].report.ns >= FEEDS_NEAR_NS)
         e = judge(t);
-    note_venue(&t->venues[feed], s.venue);
-    if (trade != NULL) {
-        s.price = trade->price;
-        s.size =
-            (unsigned __int128)trade->size * decimal_power(DECIMAL_SCALE_MAX - trade->size_scale);
-        s.rule = trade->rule;
-    }
-    if (e == 0 && id_bytes > 0) {
-        s.id =
-            XXH3_64bits_withSeed(d->text[sluice_v1_Trade_trade_id_tag], id_bytes, d->symbol) ?: 1;
-        s.previous = t->bucket[s.id % BUCKETS];
-        e = find_twin(t, &s) ?: check_echo(t, &s);
-    }
-    return e != 0 ? MIN(e, 0) : keep(t, &s) ?: 1;
+    note_venue(&t->venues[s->report.feed], s->venue);
+    s->previous = t->bucket[s->id % BUCKETS];
+    if (e == 0 && s->id != 0)
+        e = find_twin(t, s);
+    if (e != 0)
+        return MIN(e, 0);
+    const uint64_t key = echo_key(s);
+
+    return check_echo(t, &samples->earlier, s, key)
+               ?: check_echo(t, &samples->latest, s, key) ?: keep(t, s);
 }

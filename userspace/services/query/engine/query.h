@@ -1,5 +1,6 @@
 /*
- * query.h - finds events, and counts them.
+ * query.h - finds events as they were sent, and counts them. Users' answers lie above this, in the
+ * layer that says what stands (bars/standing.h).
  *
  * Events come in the order of their times, and where these are equal in the order of the log. An
  * index finds a few events quickly, and scans of stripes (scan.h) read many. In the order of the
@@ -35,6 +36,7 @@ struct query_place {
 };
 
 struct gaps_question;
+struct overlaps;
 struct run;
 
 /* As gaps_count() of store/gaps/list.h. Without the function, no gaps are known. */
@@ -86,6 +88,8 @@ struct query {
     bool (*skips)(void *arg, struct run *r, struct part *part);
     void *skips_arg;
     struct query_gaps gaps;
+    /* Only for bars/standing.h, which leaves out second copies of trades with it. Or NULL. */
+    struct overlaps *overlaps;
 };
 
 /* Does a count have to look into each event? */

@@ -23,7 +23,7 @@ const WARNINGS = {
   misfits: 'Some stored events do not fit the schema of their type, so a pattern on their fields leaves them out.',
   'unread-date': 'Archived daily bars at an end of the range may be missing: give their zone.',
   'stored-bars-left-out': 'Stored bars are left out, because bars of this length cannot be made of them: choose longer bars.',
-  unchecked: 'An earlier release has summed up some of these trades, so they are not checked for second feeds, currencies or sale conditions.',
+  unchecked: 'An earlier release has summed up some of these trades, so they are not checked for currencies or sale conditions.',
   'no-conditions': 'The trades of a source have no sale conditions that the table can read, so they all count in full.',
   'day-twice': 'One source has two stored bars for the same day, as after loads in two zones: withdraw the wrong load.'
 }

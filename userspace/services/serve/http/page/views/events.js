@@ -104,7 +104,7 @@ async function similar(view, filter) {
   const plain = name => String(name).replace(/\s/g, '').toLowerCase()
   const links = []
   for (const key of ['symbol', 'source'].filter(name => filter[name])) {
-    const { counts } = await view.json('/events', { ...view.range, 'allow-stale': filter['allow-stale'], 'group-by': key, timeout: ASIDE_TIMEOUT_S })
+    const { counts } = await view.json('/events', { ...view.range, 'allow-stale': filter['allow-stale'], 'group-by': key, 'as-sent': 'true', timeout: ASIDE_TIMEOUT_S })
     for (const { [key]: name } of counts)
       if (name && name !== filter[key] && plain(name) === plain(filter[key])) links.push(link(`the ${key} "${name}"`, 'events', { ...view.query, [key]: name }))
   }
@@ -135,6 +135,20 @@ function watchTotal(view, total, filter, isSampled) {
   }, PAUSE_MS, 20)
 }
 
+/**
+ * A page of the table. If the node refuses to say which trades stand, as for two sources that may have the same ones, the page has
+ * the rows as they were sent, and the refusal.
+ * @param {import('../view.js').View} view @param {Query} query
+ */
+async function newest(view, query) {
+  try {
+    return await view.json('/events', query)
+  } catch (error) {
+    if (!(error instanceof Refusal) || error.status !== 400 || query['as-sent']) throw error
+    return { ...await view.json('/events', { ...query, 'as-sent': 'true' }), refusal: error.message }
+  }
+}
+
 /** The second metrics say whether the node is busy. @param {AbortSignal} signal */
 const knowsLoad = signal => new Promise(resolve => { follow(signal, () => past.length > 1 && resolve(0)); setTimeout(resolve, 3000) })
 
@@ -159,8 +173,8 @@ export async function events(view) {
     // A row must not move away while somebody is about to choose it.
     if (isLoaded && (query.paused || body.matches(':focus-within, :has(a:hover)'))) return
     const sampled = isSampled() ? await sample(view) : []
-    /** @type {{ events: LogEvent[], next?: string, nextEpoch?: number, warning?: string } & Remarks} */
-    const found = sampled.length > 0 ? { events: sampled } : await view.json('/events', { ...filter, limit: ROWS, order: 'newest', after: query.after })
+    /** @type {{ events: LogEvent[], next?: string, nextEpoch?: number, warning?: string, refusal?: string } & Remarks} */
+    const found = sampled.length > 0 ? { events: sampled } : await newest(view, { ...filter, limit: ROWS, order: 'newest', after: query.after })
     if (!isLoaded) watchTotal(view, total, filter, isSampled)
     isLoaded = true
     /** @type {[string, typeof ownFields, string][]} */
@@ -172,6 +186,7 @@ export async function events(view) {
     make('div', { class: 'buttons' }, query.after && link('Newest', 'events', { ...query, after: '' }), found.next && link('Older', 'events', { ...query, after: found.nextEpoch ? `${found.next}@${found.nextEpoch}` : found.next })))
     return [note(found.events.length > 0 && (sampled.length > 0 ? 'These are a sample of the newest.' : 'The newest come first.'),
       found.events.length > 0 && !filter.symbol && ' Choose a symbol for a chart.', ...lacksOf(found, filter),
+      found.refusal && bad(` These rows are as they were sent. ${sentence(found.refusal)}`),
       isStale() && bad(' This node is behind its cluster, so newer events may be missing. Open the console of another node.'),
       isRegionSilent() && bad(' The other region is unreachable. If it has taken over, only its nodes have the newer events.'),
       ...warningsOf(found.warnings, found.withdrawn),

@@ -25,7 +25,7 @@ const lacksEvents = kind => KINDS.indexOf(kind) <= KINDS.indexOf('withdrawn')
 async function countSources(view, query) {
   try {
     /** @type {{ counts: { source: string, events: number }[], refusal?: string } & Remarks} */
-    const answer = await view.json('/events', { ...query, 'group-by': 'source', timeout: COUNT_TIMEOUT_S })
+    const answer = await view.json('/events', { ...query, 'group-by': 'source', 'as-sent': 'true', timeout: COUNT_TIMEOUT_S })
     return answer
   } catch (error) {
     if (!(error instanceof Refusal)) throw error

@@ -31,7 +31,7 @@ let recentGaps
 
 /** @param {import('../view.js').View} view */
 async function load(view) {
-  const [latest, { counts, gaps }] = await Promise.all([view.events('/latest', {}), view.json('/events', { 'group-by': 'symbol', from: '1m ago' })])
+  const [latest, { counts, gaps }] = await Promise.all([view.events('/latest', {}), view.json('/events', { 'group-by': 'symbol', from: '1m ago', 'as-sent': 'true' })])
   recentGaps = gaps
   /** @type {Map<string, Row>} */
   const rows = new Map()

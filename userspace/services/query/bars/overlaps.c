@@ -1,0 +1,577 @@
+/*
+ * overlaps.c - see overlaps.h. Both steps read contested minutes in the order of time, and listen
+ * to twins.h.
+ */
+#include "query/bars/overlaps.h"
+
+#include <xxhash.h>
+
+#include "base/protobuf/wire.h"
+#include "base/text.h"
+#include "base/text_fault.h"
+#include "proto/event.pb.h"
+#include "query/bars/conditions.h"
+#include "query/bars/shared_symbols.h"
+#include "query/bars/search.h"
+#include "query/index/format/fields.h"
+
+#define MARGIN_NS   (2 * FEEDS_NEAR_NS) /* around a range: it has the twins of all trades near it */
+#define END_MINUTES 2u                  /* of a feed, in which an echo is looked for */
+#define GROWTH      4u                  /* of ranges and steps */
+#define STEP_TRADES 65536u              /* a step should read at least so many */
+/* For a limited answer, no more trades are compared than these, unless a setting needs that. */
+#define DAY_TRADES_MAX 200000u
+
+#define TRADE_BIT(field) EVENT_DETAIL_BIT(sluice_v1_Trade_##field##_tag)
+#define SALE_FIELDS                                                                                \
+    (EVENT_TOP_BIT(sluice_v1_Event_source_tag) | EVENT_TOP_BIT(sluice_v1_Event_symbol_tag) |       \
+     TRADE_BIT(price) | TRADE_BIT(price_scale) | TRADE_BIT(size) | TRADE_BIT(size_scale) |         \
+     TRADE_BIT(trade_id) | TRADE_BIT(venue) | TRADE_BIT(currency) | TRADE_BIT(conditions))
+
+/* Times; to_ns is not included. */
+struct times {
+    uint64_t from_ns, to_ns;
+};
+
+struct comparison {
+    struct overlaps *overlaps;
+    struct parts *parts;
+    struct query_result *result;
+    struct times range;
+    struct changes *dropped; /* NULL: it judges */
+    struct times window;     /* of those */
+    /* While the setting may still overrule a feed, a doubt is only noted. */
+    bool is_final, has_doubt;
+
+    struct twins *twins;
+    struct query query; /* of the current step */
+    const struct tiers_hole *hole;
+    struct changes changes;
+    uint32_t symbol_hint, source_hint, venue_hint, dropped_hint;
+    int error; /* query_read() would take it for its own */
+};
+
+static void forget_range(struct overlaps *o)
+{
+    feeds_fini(&o->feeds);
+    o->from_ns = o->to_ns = 0;
+    o->has_copies = false;
+    o->unlike_rules = 0;
+}
+
+void overlaps_clear(struct overlaps *o)
+{
+    forget_range(o);
+    o->width_ns = 0;
+    o->divides_days = false;
+}
+
+void overlaps_free(struct overlaps *o)
+{
+    if (o != NULL)
+        forget_range(o);
+    free(o);
+}
+
+static struct times widened(struct times t, uint64_t by_ns)
+{
+    return (struct times){ t.from_ns - MIN(t.from_ns, by_ns),
+                           t.to_ns + MIN(UINT64_MAX - t.to_ns, by_ns) };
+}
+
+static struct times within(struct times t, struct times bounds)
+{
+    return (struct times){ MAX(t.from_ns, bounds.from_ns), MIN(t.to_ns, bounds.to_ns) };
+}
+
+static struct times asked(const struct overlaps *o)
+{
+    return (struct times){ o->query->from_ns, o->query->to_ns };
+}
+
+/* Lets c->query find all trades of the answer's symbols in these times. The answer itself reports
+ * a lost pack if it needs one. */
+static const struct query *query_of(struct comparison *c, struct times t)
+{
+    struct query *q = &c->query;
+
+    *q = *c->overlaps->query;
+    q->from_ns = t.from_ns;
+    q->to_ns = t.to_ns;
+    q->type[0] = sluice_v1_EventType_TRADE;
+    q->types = 1;
+    q->amendments = AMENDMENTS_TOO;
+    q->match = NULL;
+    q->group_field = NULL;
+    q->skips = NULL;
+    q->overlaps = NULL;
+    q->hole = &c->hole;
+    return q;
+}
+
+/* --- the rule --------------------------------------------------------------------------------- */
+
+static const char *source_of(const struct overlaps *o, struct report r)
+{
+    return o->feeds.names.at[o->feeds.at[r.feed].source].text;
+}
+
+/* Is negative if the setting prefers a's source, positive if it prefers b's, and else 0. */
+static int compare_sources(const struct overlaps *o, struct report a, struct report b)
+{
+    const uint32_t x = settings_preference(&o->choices.chosen, source_of(o, a));
+    const uint32_t y = settings_preference(&o->choices.chosen, source_of(o, b));
+
+    return (x > y) - (x < y);
+}
+
+int overlaps_refuse(const struct overlaps *o, struct report first, struct report later)
+{
+    const char *a = source_of(o, first), *b = source_of(o, later);
+    const bool is_sorted = strcmp(a, b) < 0;
+    char time[TEXT_TIME_BYTES_MAX];
+
+    text_time_put(time, later.ns);
+    return text_refuse(
+        o->choices.error, CHOICES_ERROR_BYTES,
+        "the sources %s and %s both have trades of %s at %.19sZ, which may be of the same venue, "
+        "and might count twice: choose one with --source, name both to add them up, %sor choose "
+        "once with `sluice config set " SETTINGS_PREFER_KEY " BEST,NEXT`",
+        is_sorted ? a : b, is_sorted ? b : a,
+        o->feeds.symbols.at[o->feeds.at[first.feed].symbol].text, time,
+        o->conditions == NULL ? "get every row with --as-sent, " : "");
+}
+
+/* Are both trades in these times, or so near that a twin of theirs may be? */
+static bool are_near(struct times t, struct report first, struct report later)
+{
+    t = widened(t, FEEDS_NEAR_NS);
+    return first.ns >= t.from_ns && later.ns < t.to_ns;
+}
+
+static int on_doubt(void *arg, struct report first, struct report later)
+{
+    struct comparison *c = arg;
+    struct overlaps *o = c->overlaps;
+    struct feed *a = &o->feeds.at[first.feed], *b = &o->feeds.at[later.feed];
+    const bool is_one_day = first.ns / FEEDS_DAY_NS == later.ns / FEEDS_DAY_NS;
+
+    /* At the edge of what is read, a trade may only seem to have no twin. */
+    if (c->dropped != NULL ||
+        (first.ns - c->range.from_ns < FEEDS_NEAR_NS && c->range.from_ns > 0) ||
+        c->range.to_ns - later.ns <= FEEDS_NEAR_NS)
+        return 0;
+    const int order = compare_sources(o, first, later);
+
+    /* A query of one day does not know what is overruled on another, so that must not matter. */
+    if ((a->is_overruled || b->is_overruled) && (is_one_day || order == 0))
+        return 0;
+    if (order != 0) {
+        (order < 0 ? b : a)->is_overruled = o->has_copies = true;
+        return 0;
+    }
+    if (o->never_refuses || !are_near(asked(o), first, later))
+        return 0;
+    c->has_doubt = true;
+    return c->is_final ? overlaps_refuse(o, first, later) : 0;
+}
+
+static int drop(struct comparison *c, struct report r)
+{
+    const struct feeds *f = &c->overlaps->feeds;
+    const struct name *source = &f->names.at[f->at[r.feed].source];
+    const struct name *symbol = &f->symbols.at[f->at[r.feed].symbol];
+
+    if (r.ns < c->window.from_ns || r.ns >= c->window.to_ns)
+        return 0;
+    const int64_t of_source =
+        names_get_hinted(&c->dropped->sources, &c->dropped_hint, 0, source->text, source->bytes);
+    const int64_t of_symbol = names_get(&c->dropped->symbols, 0, symbol->text, symbol->bytes);
+
+    if (of_source < 0 || of_symbol < 0)
+        return -ENOMEM;
+    return changes_drop(c->dropped, &(struct void_row){ .index = r.index,
+                                                        .slot = (uint16_t)r.slot,
+                                                        .type = sluice_v1_EventType_TRADE,
+                                                        .source = (uint32_t)of_source,
+                                                        .symbol = (uint32_t)of_symbol,
+                                                        .time_ns = r.ns });
+}
+
+static void note_twin(struct overlaps *o, struct report r)
+{
+    struct feed *f = &o->feeds.at[r.feed];
+
+    f->twins = minutes_join(f->twins, minutes_of(r.ns, r.ns + 1));
+    o->has_copies = true;
+}
+
+/* The twin of the preferred source stands, or else the one that was stored first. */
+static int on_twin(void *arg, struct sale *first, const struct sale *later)
+{
+    struct comparison *c = arg;
+    struct overlaps *o = c->overlaps;
+    const struct report a = first->standing, b = later->report;
+    const int order = compare_sources(o, a, b);
+    const bool stays =
+        order != 0 ? order < 0 : a.index < b.index || (a.index == b.index && a.slot < b.slot);
+
+    first->standing = stays ? a : b;
+    if (c->dropped != NULL)
+        return drop(c, stays ? b : a);
+    note_twin(o, first->report);
+    note_twin(o, b);
+    if (first->rule != later->rule && order == 0 && are_near(asked(o), first->report, b)) {
+        o->unlike[0] = first->report;
+        o->unlike[1] = b;
+        o->unlike_rules |= first->rule ^ later->rule;
+    }
+    return 0;
+}
+
+/* --- reading the contested minutes ------------------------------------------------------------ */
+
+enum { CONTESTED_RANGES = 3 };
+
+/* Finds the minutes of a feed that the comparison still has to read. */
+static void contested_minutes(const struct comparison *c, const struct feed *f,
+                              struct minutes ret[CONTESTED_RANGES])
+{
+    const struct minutes all = f->minutes;
+    const uint32_t ends = MIN(END_MINUTES, all.end - all.first);
+    bool has_rival = false;
+
+    if (c->dropped != NULL) {
+        ret[0] = ret[1] = ret[2] = overlaps_copies(f);
+        return;
+    }
+    for (uint32_t i = 0; i < f->rivals && !f->is_overruled; i++) {
+        const struct feed *rival = &c->overlaps->feeds.at[f->rival[i].feed];
+
+        has_rival |= !rival->is_overruled && feeds_day(rival) == feeds_day(f);
+    }
+    ret[0] = (struct minutes){ all.first, all.first + ends };
+    ret[1] = has_rival ? f->shared : (struct minutes){ 0 };
+    ret[2] = (struct minutes){ all.end - ends, all.end };
+}
+
+/* The least range that has all of those within these bounds. */
+static struct minutes contested_within(const struct comparison *c, const struct feed *f,
+                                       struct minutes bounds)
+{
+    struct minutes at[CONTESTED_RANGES], all = { 0 };
+
+    contested_minutes(c, f, at);
+    for (unsigned i = 0; i < CONTESTED_RANGES; i++)
+        all = minutes_join(
+            all, (struct minutes){ MAX(at[i].first, bounds.first), MIN(at[i].end, bounds.end) });
+    return all;
+}
+
+static int take_sale(struct comparison *c, const struct event_out *event, struct index_fields *f,
+                     struct report r)
+{
+    struct overlaps *o = c->overlaps;
+    const struct feed *feed = &o->feeds.at[r.feed];
+    const struct change *change = amendments_change(&c->changes, event);
+    const struct wire id =
+        wire_find(wire_init(f->detail, f->detail_bytes), sluice_v1_Trade_trade_id_tag);
+    const int64_t venue =
+        feeds_venue(&o->feeds.names, &c->venue_hint, feed->source, f->trade.venue.at,
+                    MIN(f->trade.venue.bytes, NAMES_BYTES_MAX));
+    struct sale s = { .report = r,
+                      .standing = r,
+                      .venue = (uint32_t)venue,
+                      .currency = traits_currency(f->trade.currency.at, f->trade.currency.bytes),
+                      .is_void = change != NULL && change->is_cancelled };
+    struct event_out corrected;
+    int e = (int)MIN(venue, 0);
+
+    if (wire_left(&id) > 0)
+        s.id = XXH3_64bits_withSeed(id.at, wire_left(&id), XXH3_64bits(f->symbol, f->symbol_bytes))
+                   ?: 1;
+    if (e == 0 && change != NULL && !s.is_void) {
+        e = amendments_correct(&c->changes, change, event, &corrected);
+        index_fields_of(f, e == 0 ? &corrected : event);
+    }
+    if (e < 0 || MAX(f->price_scale, f->size_scale) > DECIMAL_SCALE_MAX)
+        return e;
+    if (!s.is_void) {
+        s.price = decimal_of(f->price, f->price_scale);
+        s.size = (unsigned __int128)f->size * decimal_power(DECIMAL_SCALE_MAX - f->size_scale);
+    }
+    if (!s.is_void && o->conditions != NULL)
+        s.rule = conditions_rule(o->conditions, f->trade.conditions.at, f->trade.conditions.bytes);
+    return twins_take(c->twins, &s);
+}
+
+static int take_trade(struct comparison *c, const struct event_out *event)
+{
+    struct feeds *feeds = &c->overlaps->feeds;
+    const uint64_t ns = event->time_ns;
+    struct index_fields f;
+
+    index_fields_of(&f, event);
+    const int64_t symbol =
+        names_get_hinted(&feeds->symbols, &c->symbol_hint, 0, f.symbol, f.symbol_bytes);
+    const int64_t source =
+        names_get_hinted(&feeds->names, &c->source_hint, 0, f.source, f.source_bytes);
+
+    if (symbol < 0 || source < 0)
+        return -ENOMEM;
+    const struct feed *feed = feeds_find(feeds, (uint32_t)symbol, (uint32_t)source, ns);
+
+    if (!f.has_trade || feed == NULL || !feed->has_neighbour ||
+        contested_within(c, feed, minutes_of(ns, ns + 1)).end == 0)
+        return 0;
+    const struct report r = { ns, event->index, event->slot, (uint32_t)(feed - feeds->at) };
+
+    return c->dropped != NULL && feed->is_overruled ? drop(c, r) : take_sale(c, event, &f, r);
+}
+
+static int on_trade(void *arg, const struct event_out *event)
+{
+    struct comparison *c = arg;
+
+    c->error = take_trade(c, event);
+    return c->error != 0;
+}
+
+/* Returns the next contested minute from `from` on, or UINT32_MAX. Moves *first past the feeds of
+ * feeds.contested that have none left. */
+static uint32_t next_minute(const struct comparison *c, uint32_t *first, uint32_t from)
+{
+    const struct feeds *f = &c->overlaps->feeds;
+    uint32_t next = UINT32_MAX;
+
+    for (uint32_t i = *first; i < f->contested_n && next > from; i++) {
+        const struct feed *feed = &f->at[f->contested[i]];
+        const struct minutes own = contested_within(c, feed, (struct minutes){ from, UINT32_MAX });
+
+        if (feeds_day(feed) * FEEDS_DAY_MINUTES > next)
+            break;
+        next = own.end != 0 ? MIN(next, own.first) : next;
+        *first += next == UINT32_MAX;
+    }
+    return next;
+}
+
+/* Narrows c->query to the contested minutes and symbols of a step. It borrows the symbols. */
+static void narrow(struct comparison *c, uint32_t first, struct times step,
+                   struct search_symbols *symbols)
+{
+    const struct minutes bounds = minutes_of(step.from_ns, step.to_ns);
+    const struct feeds *f = &c->overlaps->feeds;
+    struct minutes all = { 0 };
+
+    for (uint32_t i = first; i < f->contested_n; i++) {
+        const struct feed *feed = &f->at[f->contested[i]];
+        const struct name *symbol = &f->symbols.at[feed->symbol];
+        const struct minutes own = contested_within(c, feed, bounds);
+
+        if (feeds_day(feed) * FEEDS_DAY_MINUTES >= bounds.end)
+            break;
+        all = minutes_join(all, own);
+        if (own.end != 0)
+            search_symbols_add(symbols, symbol->text, symbol->bytes);
+    }
+    assert(all.end > bounds.first);
+    query_of(c, (struct times){ step.from_ns, MIN(step.to_ns, minutes_ns(all.end)) });
+    search_symbols_apply(symbols, &c->query);
+}
+
+static int read_step(struct comparison *c)
+{
+    struct query_reader to = { .each = on_trade, .arg = c, .fields = SALE_FIELDS };
+
+    amendments_fini(&c->changes);
+    const int e = amendments_of(c->parts, &c->query, c->result, &c->changes)
+                      ?: search_read(NULL, c->parts, &c->query, &to, c->result);
+
+    return c->error ?: e;
+}
+
+/* Reads in steps, so that it can leave out the symbols about which it has decided. */
+static int compare(struct comparison *c)
+{
+    uint64_t ns = c->range.from_ns, width_ns = END_MINUTES * INDEX_MINUTE_NS;
+    uint32_t first = 0;
+    int e = 0;
+
+    c->twins =
+        twins_open(&c->overlaps->feeds,
+                   (struct twins_listener){ .on_twin = on_twin, .on_doubt = on_doubt, .arg = c });
+    if (c->twins == NULL)
+        return -ENOMEM;
+    while (e == 0) {
+        struct search_symbols symbols = { 0 };
+        const uint64_t read_before = c->result->events_read;
+
+        ns = MAX(ns, minutes_ns(next_minute(c, &first, (uint32_t)(ns / INDEX_MINUTE_NS))));
+        if (ns >= c->range.to_ns)
+            break;
+        narrow(c, first, (struct times){ ns, ns + MIN(width_ns, c->range.to_ns - ns) }, &symbols);
+        e = read_step(c);
+        const uint64_t read = c->result->events_read - read_before;
+        const uint64_t wanted = STEP_TRADES + 4 * c->changes.amendments; /* each step reads these */
+
+        watch_list_fini(&symbols.list);
+        if (e == 0)
+            ns = c->query.to_ns;
+        if (e == -EMLINK && c->error == 0 && width_ns > INDEX_MINUTE_NS) { /* too many cancels */
+            width_ns = MIN(width_ns, c->query.to_ns - ns) / GROWTH + 1;
+            e = 0;
+        } else if (read < wanted) {
+            width_ns = MIN(width_ns, UINT64_MAX / GROWTH) * GROWTH;
+        } else if (read > GROWTH * GROWTH * wanted) {
+            width_ns = MAX(width_ns / GROWTH, NS_PER_S);
+        }
+    }
+    e = e ?: twins_end(c->twins);
+    twins_close(c->twins);
+    amendments_fini(&c->changes);
+    return e;
+}
+
+/* --- judging ---------------------------------------------------------------------------------- */
+
+/* Estimates how many trades a comparison reads. */
+static uint64_t contested_trades(const struct feeds *f)
+{
+    uint64_t trades = 0;
+
+    for (uint32_t i = 0; i < f->contested_n; i++) {
+        const struct feed *at = &f->at[f->contested[i]];
+        const uint32_t minutes = at->minutes.end - at->minutes.first;
+
+        trades += (uint64_t)at->trades *
+                  MIN(at->shared.end - at->shared.first + 2 * END_MINUTES, minutes) / minutes;
+    }
+    return trades;
+}
+
+static int survey(struct comparison *c, struct times judged, enum shared_symbols shared)
+{
+    struct feeds *f = &c->overlaps->feeds;
+
+    return feeds_survey(f, c->parts, query_of(c, c->range), shared == SHARED_LISTED, c->result)
+               ?: feeds_contest(f, minutes_of(judged.from_ns, judged.to_ns));
+}
+
+/* Finds the contested feeds, and the range in which they have to be compared. A setting decides
+ * about whole days. Without one, only the query's own range matters. */
+static int find_feeds(struct comparison *c, struct times judged)
+{
+    struct overlaps *o = c->overlaps;
+    const uint64_t margin_ns = o->divides_days ? MARGIN_NS : FEEDS_DAY_NS;
+    enum shared_symbols shared;
+    int e;
+
+    c->range = widened(judged, margin_ns);
+    e = shared_symbols_find(c->parts, query_of(c, widened(judged, MIN(margin_ns, FEEDS_ECHO_NS))),
+                            c->result, &shared);
+    if (e != 0 || shared == SHARED_NONE)
+        return e;
+    if (o->choices.setting.is_slow && !o->choices.is_read &&
+        ((e = survey(c, judged, shared)) != 0 || o->feeds.contested_n == 0))
+        return e;
+    e = choices_read(&o->choices);
+    c->is_final = o->choices.chosen.prefer[0] == '\0';
+    if (c->is_final)
+        c->range = within(c->range, widened(asked(o), MARGIN_NS));
+    return e ?: survey(c, judged, shared);
+}
+
+/* Returns -ERESTART if it has to begin with a part of the day instead. */
+static int judge_range(struct comparison *c, struct times judged, bool is_first)
+{
+    struct overlaps *o = c->overlaps;
+    const struct feeds *f = &o->feeds;
+    int e = find_feeds(c, judged);
+
+    if (e != 0 || f->contested_n == 0)
+        return e;
+    if (is_first && o->is_limited && c->is_final && contested_trades(f) > DAY_TRADES_MAX)
+        return -ERESTART;
+    if (f->crowded != NULL && !o->never_refuses)
+        return text_refuse(o->choices.error, CHOICES_ERROR_BYTES,
+                           "too many sources have trades of %s at the same time to compare them: "
+                           "name the wanted ones with --source",
+                           f->symbols.at[f->crowded->symbol].text);
+    e = compare(c);
+    if (e != 0 || !c->has_doubt)
+        return e;
+    c->is_final = true; /* is the doubt still there, without the feeds that are overruled now? */
+    return compare(c);
+}
+
+static struct times next_range(const struct overlaps *o, uint64_t ns, bool newest_first)
+{
+    const struct times around = widened((struct times){ ns, ns + 1 }, o->width_ns - 1);
+    struct times t = within(around, newest_first ? (struct times){ o->query->from_ns, ns + 1 }
+                                                 : (struct times){ ns, o->query->to_ns });
+
+    assert(t.from_ns <= ns && ns < t.to_ns);
+    if (o->divides_days)
+        return t;
+    t.from_ns -= t.from_ns % FEEDS_DAY_NS;
+    t.to_ns = widened(t, FEEDS_DAY_NS - 1 - (t.to_ns - 1) % FEEDS_DAY_NS).to_ns;
+    return t;
+}
+
+int overlaps_judge(struct overlaps *o, struct parts *p, uint64_t ns, bool newest_first,
+                   struct query_result *result)
+{
+    bool is_first = o->width_ns == 0;
+
+    if (is_first)
+        o->width_ns = o->is_limited ? 1 : UINT64_MAX;
+    for (; !overlaps_has_judged(o, ns); is_first = false) {
+        const struct times t = next_range(o, ns, newest_first);
+        const uint64_t length_ns = t.to_ns - t.from_ns;
+        struct comparison c = { .overlaps = o, .parts = p, .result = result };
+
+        forget_range(o);
+        const int e = judge_range(&c, t, is_first);
+
+        if (e == -ERESTART) {
+            o->divides_days = true;
+            o->width_ns = MARGIN_NS;
+        } else if (e == -E2BIG && length_ns > FEEDS_DAY_NS) {
+            o->width_ns = MIN(o->width_ns, length_ns) / GROWTH / GROWTH + 1;
+        } else if (e != 0) {
+            return e;
+        } else {
+            o->from_ns = t.from_ns;
+            o->to_ns = t.to_ns;
+            if (o->feeds.n < FEEDS_MAX / GROWTH / GROWTH)
+                o->width_ns = MIN(length_ns, UINT64_MAX / GROWTH) * GROWTH;
+            o->divides_days &= o->width_ns < FEEDS_DAY_NS;
+        }
+    }
+    return 0;
+}
+
+int overlaps_check(struct overlaps *o, struct parts *p, struct query_result *result)
+{
+    int e = 0;
+
+    for (uint64_t ns = o->query->from_ns; e == 0 && ns < o->query->to_ns; ns = o->to_ns)
+        e = overlaps_judge(o, p, ns, false, result);
+    return e;
+}
+
+int overlaps_drop(struct overlaps *o, struct parts *p, uint64_t from_ns, uint64_t to_ns,
+                  struct query_result *result, struct changes *changes)
+{
+    const struct times window = { from_ns, to_ns };
+    struct comparison c = { .overlaps = o,
+                            .parts = p,
+                            .result = result,
+                            .range = widened(window, MARGIN_NS),
+                            .dropped = changes,
+                            .window = window };
+
+    assert(o->from_ns <= from_ns && to_ns <= o->to_ns);
+    return o->has_copies ? compare(&c) : 0;
+}
