@@ -46,7 +46,7 @@ struct known {
     uint32_t slot;
     unsigned trade_id, cancels, corrects; /* 0: none */
     bool is_snapshot, has_no_prices;
-    unsigned sides;
+    unsigned sides, currency;
     unsigned levels;
     struct {
         uint8_t side, price, size;
@@ -56,6 +56,7 @@ struct known {
 struct given {
     const struct known *event, *quote;
     const struct known *bid, *ask; /* from which the quote has its prices */
+    uint64_t quote_ns;
 };
 
 static struct {
@@ -71,7 +72,8 @@ static struct {
     uint64_t scanned, cold, sequence;
     struct query_progress progress;
     uint32_t crc; /* of all bytes of the answer */
-    bool is_cut_short;
+    bool is_cut_short, takes_vectors;
+    void (*between_slices)(void);
     struct latest_saver saver;
     struct book_saver books;
     sluice_v1_Event book;
@@ -151,6 +153,7 @@ static void add(struct known k)
         to = put_name(put_name(put_name(to, 8, 't', k.trade_id), 12, 't', k.cancels), 13, 't',
                       k.corrects);
     }
+    to = put_name(to, k.type == TRADE ? 10 : 11, 'C', k.currency);
     const size_t detail_bytes = (size_t)(to - detail);
 
     to = put_name(wire_put_number(event, 1, k.type), 2, 'f', k.source);
@@ -247,7 +250,9 @@ static int on_event(void *arg, const struct event_out *e)
 
     m.crc = crc32c(crc32c(m.crc, e->event, e->event_bytes), e->enrichment, e->enrichment_bytes);
     m.given[m.given_n++] =
-        (struct given){ known_of(e), .quote = e->quote ? known_of(e->quote) : NULL };
+        (struct given){ known_of(e),
+                        .quote = e->quote && !m.takes_vectors ? known_of(e->quote) : NULL,
+                        .quote_ns = e->quote ? e->quote->time_ns : 0 };
     if (e->quote != NULL || known_of(e)->type == QUOTE) {
         const struct event_out *quote = e->quote ?: e;
         const sluice_v1_Quote *q = &m.book.detail.quote;
@@ -262,6 +267,25 @@ static int on_event(void *arg, const struct event_out *e)
     return below(300) == 0; /* the slice is full */
 }
 
+static int on_vectors(void *arg, const struct event_vectors *trades)
+{
+    const struct event_vector *id = &trades->top[3], *quote = trades->quote->detail;
+
+    for (uint32_t i = 0; i < trades->rows; i++) {
+        const unsigned scale = (unsigned)quote[5].number[i];
+        char text[16] = "";
+
+        memcpy(text, id->text[i], id->number[i]);
+        m.given[m.given_n++] = (struct given){
+            .event = &m.at[strtoul(text + 1, NULL, 10) - 1],
+            .bid = known_by_price(-(int64_t)((quote[1].number[i] + 1) / 2), scale),
+            .ask = known_by_price(-(int64_t)((quote[3].number[i] + 1) / 2), scale),
+            .quote_ns = trades->quote->top[4].number[i],
+        };
+    }
+    return below(3) == 0;
+}
+
 static void on_cold(void *arg) { m.cold++; }
 
 static void ask(const sluice_v1_QueryRequest *request)
@@ -271,7 +295,9 @@ static void ask(const sluice_v1_QueryRequest *request)
     struct answer_from from = {
         .parts = m.parts, .expiry = &m.expiry, .market = &market, .progress = &m.progress
     };
-    const struct answer_sink sink = { .event = on_event, .on_cold = on_cold };
+    const struct answer_sink sink = { .event = on_event,
+                                      .vectors = m.takes_vectors ? on_vectors : NULL,
+                                      .on_cold = on_cold };
     char error[ANSWER_ERROR_BYTES];
     struct query_result result;
 
@@ -285,13 +311,15 @@ static void ask(const sluice_v1_QueryRequest *request)
         m.scanned += result.events_read;
         m.is_cut_short = result.full;
         r.limit -= r.limit > 0 ? result.events : 0;
+        if (m.between_slices != NULL)
+            m.between_slices();
     } while (result.cut && (request->limit == 0 || r.limit > 0));
     market_free(market);
 }
 
 static uint64_t some_time(void) { return m.at[below(m.n)].time_ns + below(3) - 1; }
 
-[[maybe_unused]] static void choose(sluice_v1_QueryRequest *r, sluice_v1_QueryRequest_Market market)
+static void choose(sluice_v1_QueryRequest *r, sluice_v1_QueryRequest_Market market)
 {
     *r = (sluice_v1_QueryRequest){ .market = market };
     for (unsigned i = below(2) ? 0 : 1 + below(6); i > 0; i--)
@@ -378,7 +406,7 @@ static bool is_withdrawn(const struct known *k)
            k->index <= list->at[0].last;
 }
 
-[[maybe_unused]] static bool is_later(const struct known *a, const struct known *b)
+static bool is_later(const struct known *a, const struct known *b)
 {
     return b == NULL                    ? true
            : a->time_ns != b->time_ns   ? a->time_ns > b->time_ns

@@ -49,7 +49,6 @@ void last_events_fini(struct last_events *t)
     }
     names_fini(&t->names);
     free(t->symbol);
-    free(t->wanted);
     free(t->edge);
     *t = (struct last_events){ .own_type = t->own_type };
 }
@@ -80,17 +79,6 @@ int64_t last_events_number(struct last_events *t, const void *symbol, size_t byt
     if (number == n)
         t->symbol[n] = (struct last_symbol){ .first_ns = UINT64_MAX };
     return number >= (t->symbols_max ?: QUERY_GROUPS_MAX) ? -E2BIG : number;
-}
-
-int last_events_want(struct last_events *t, uint32_t number)
-{
-    if (t->symbol[number].is_wanted)
-        return 0;
-    if (!ALLOC_GROW(t->wanted, t->wanted_room, t->wanted_n + 1))
-        return -ENOMEM;
-    t->symbol[number].is_wanted = t->symbol[number].was_wanted = true;
-    t->wanted[t->wanted_n++] = number;
-    return 0;
 }
 
 static uint8_t type_of(const struct last_events *t, enum last_kind kind)
@@ -376,40 +364,41 @@ static int read_kinds(const struct last_events *t, const struct opened *o, struc
     return e;
 }
 
-/* Are there so few symbols that each one's own list is read, and not the list of all? */
-static bool goes_by_symbol(const struct last_events *t)
+struct finding {
+    struct search *search;
+    const struct opened *opened;
+    struct goals *goals;
+};
+
+static int add_rows(void *finding, uint32_t named)
 {
-    return t->wanted_n > 0 && t->wanted_n <= QUERY_NAMES_MAX;
-}
+    const struct finding *f = finding;
+    const struct index *x = f->opened->index;
+    int e = 0;
 
-/* The goals of a row stand together. */
-static int find_goals(struct search *s, const struct opened *o, struct goals *goals)
-{
-    struct last_events *t = s->table;
-    int e = read_kinds(t, o, goals);
-
-    if (e < 0 || (!goals->has[LAST_TRADE] && !goals->has[LAST_QUOTE]))
-        return e;
-    for (size_t i = 0; goes_by_symbol(t) && e == 0 && i < t->wanted_n; i++) {
-        const struct name *name = &t->names.at[t->wanted[i]];
-        uint32_t row;
-
-        e = index_find_symbol(o->index, name->text, name->bytes, &row);
-        e = e == 1 ? add_goals(s, o, row, t->wanted[i], goals) : e;
-    }
-    s->symbols.number = 0;
-    for (uint32_t row = 1; !goes_by_symbol(t) && e == 0 && row <= o->index->header.symbols; row++) {
+    for (uint32_t row = named ?: 1; e == 0 && row <= (named ?: x->header.symbols); row++) {
         struct index_symbol symbol;
-        int64_t number;
 
-        e = index_get_symbol_next(o->index, &s->symbols, row, &symbol);
-        number = e < 0 ? e : last_events_number(t, symbol.name, symbol.name_bytes);
-        if (number < 0)
-            return (int)number;
-        if (t->wanted_n == 0 || t->symbol[number].is_wanted)
-            e = add_goals(s, o, row, (uint32_t)number, goals);
+        if ((e = index_get_symbol_next(x, &f->search->symbols, row, &symbol)) < 0)
+            break;
+        const int64_t number = last_events_number(f->search->table, symbol.name, symbol.name_bytes);
+
+        e = number < 0 ? (int)number
+                       : add_goals(f->search, f->opened, row, (uint32_t)number, f->goals);
     }
     return e;
+}
+
+/* The goals of a symbol stand together. Those of many symbols are sorted like a watch list. */
+static int find_goals(struct search *s, const struct opened *o, struct goals *goals)
+{
+    const int e = read_kinds(s->table, o, goals);
+
+    static_assert(INDEX_ALL == 0, "add_rows() tests for it");
+    s->symbols.number = 0;
+    if (e < 0 || (!goals->has[LAST_TRADE] && !goals->has[LAST_QUOTE]))
+        return e;
+    return query_rows(&s->query, o->index, add_rows, &(struct finding){ s, o, goals });
 }
 
 /* Finds the minutes of each goal in the part's counts, and drops the goals that have none. */
@@ -488,8 +477,7 @@ static int offer_rows(void *search, struct scan *scan)
 
         if (t->remembers)
             symbol->first_ns = MIN(symbol->first_ns, scan->part->time_min);
-        if (row->time_ns >= symbol->last[kind].copy.out.time_ns &&
-            (t->wanted_n == 0 || symbol->is_wanted))
+        if (row->time_ns >= symbol->last[kind].copy.out.time_ns)
             e = offer_row(s, scan, row, symbol, kind);
     }
     return e;
@@ -639,14 +627,16 @@ static bool may_help(struct search *s, const struct part *part)
 
     if (is_covered(s, part))
         return has_open_in(s, part);
-    if (t->wanted_n == 0)
-        return true;
-    for (size_t i = 0; i < t->wanted_n; i++)
+    for (unsigned i = 0; i < q->symbols; i++) {
+        const char *name = query_symbols(q)[i].text;
+        const int64_t number = names_find(&t->names, 0, name, strlen(name));
+
         for (unsigned k = 0; k < LAST_KINDS; k++)
             if (last_events_are_asked(t, q, k) &&
-                t->symbol[t->wanted[i]].last[k].copy.out.time_ns <= part->time_max)
+                (number < 0 || t->symbol[number].last[k].copy.out.time_ns <= part->time_max))
                 return true;
-    return false;
+    }
+    return q->symbols == 0;
 }
 
 static int search_list(struct search *s, const struct part_list *list)
@@ -681,7 +671,6 @@ int last_events_search(struct last_events *t, struct parts *p, const struct quer
     if (s == NULL)
         return -ENOMEM;
     assert(t->own_type == 0 || (q->types == 1 && q->type[0] == t->own_type));
-    assert(q->symbols == 0 || (t->wanted_n > 0 && t->wanted_n <= q->symbols));
     s->table = t;
     s->query = *q;
     do {
@@ -693,7 +682,5 @@ int last_events_search(struct last_events *t, struct parts *p, const struct quer
     e = run_result(&s->run, e);
     watch_list_fini(&s->watch);
     free(s);
-    for (; t->wanted_n > 0; t->wanted_n--)
-        t->symbol[t->wanted[t->wanted_n - 1]].is_wanted = false;
     return e;
 }

@@ -42,8 +42,6 @@ struct last_symbol {
     uint64_t amended_ns; /* the time of its last cancel or correction, which counts as a trade */
     uint64_t first_ns;   /* none of its trades and quotes in the covered records is earlier */
     bool is_open[LAST_KINDS]; /* the covered records have to be searched for it, too */
-    bool is_wanted;
-    bool was_wanted; /* by this search or an earlier one */
 };
 
 /* It begins as zeros. */
@@ -51,8 +49,6 @@ struct last_events {
     struct names names;
     struct last_symbol *symbol; /* by the numbers of their names */
     size_t room;
-    uint32_t *wanted; /* numbers */
-    size_t wanted_n, wanted_room;
     uint32_t symbols_max; /* 0: QUERY_GROUPS_MAX */
     uint8_t own_type;     /* 0, or the only type of its queries */
     bool remembers;       /* only for queries of all symbols, sources, types and times */
@@ -72,10 +68,6 @@ bool last_events_are_asked(const struct last_events *t, const struct query *q, e
 
 /* Returns the number of the symbol, which is added if it is new, or a negative errno. */
 int64_t last_events_number(struct last_events *t, const void *symbol, size_t bytes);
-
-/* Limits the next search to the symbols for which this is called. They must be among those of its
- * query, if that names any. */
-int last_events_want(struct last_events *t, uint32_t number);
 
 /* Before each use of a table that remembers: drops the events that the query may not see, and
  * uncovers the records that may replace them, or that a longer retention shows again. After an

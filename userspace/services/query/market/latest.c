@@ -5,8 +5,7 @@
  *
  * Each of the users' own types has such a table, too, but it is not saved.
  *
- * A cancel, a first one-sided quote or an expiry can make a query read older records once. For a
- * symbol without quotes, --with-quote reads the summary of every segment.
+ * A cancel, a first one-sided quote or an expiry can make a query read older records once.
  */
 #include "query/market/market_private.h"
 
@@ -16,7 +15,6 @@
 
 #include "base/clock.h"
 #include "base/job/budget.h"
-#include "query/engine/symbols.h"
 #include "query/market/latest_file.h"
 
 #define LOCK_WAIT_NS (10 * NS_PER_MS) /* between two looks at the query's deadline */
@@ -150,18 +148,17 @@ static int update_memo(struct market *m, struct latest_memo *memo)
 
 /* --- the questions ---------------------------------------------------------------------------- */
 
+static int search(struct market *m, struct last_events *table, const struct query *q)
+{
+    struct query_result part = { 0 };
+    const int e = last_events_search(table, m->parts, q, &part);
+
+    return market_account(m, &part, e);
+}
+
 static int search_anew(struct market *m, struct last_events *table)
 {
-    const struct query q = *m->query;
-    int e = 0;
-
-    for (unsigned i = 0; e == 0 && i < q.symbols; i++) {
-        const char *symbol = query_symbols(&q)[i].text;
-        const int64_t n = last_events_number(table, symbol, strlen(symbol));
-
-        e = n < 0 ? (int)n : last_events_want(table, (uint32_t)n);
-    }
-    return e ?: market_search(m, table, &q) ?: list_table(m, &q, table);
+    return search(m, table, m->query) ?: list_table(m, m->query, table);
 }
 
 static int answer_from_memo(struct market *m, struct latest_memo *memo)
@@ -172,7 +169,7 @@ static int answer_from_memo(struct market *m, struct latest_memo *memo)
     if (memo->table.own_type == 0)
         q.types = 0;
     memo->table.remembers = true;
-    return market_search(m, &memo->table, &q) ?: list_table(m, &asked, &memo->table);
+    return search(m, &memo->table, &q) ?: list_table(m, &asked, &memo->table);
 }
 
 static bool is_same(const struct event_out *a, const struct event_out *b)

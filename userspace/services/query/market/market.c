@@ -1,5 +1,5 @@
 /*
- * market.c - hands out the events that latest.c, with_quote.c and book.c prepare.
+ * market.c - hands out the events of latest.c, with_quote.c and book.c.
  */
 #include "query/market/market_private.h"
 
@@ -100,71 +100,36 @@ int market_read(struct market *m, const struct query *q, bool newest_first, uint
     return market_account(m, &part, e);
 }
 
-int market_search(struct market *m, struct last_events *t, const struct query *q)
-{
-    struct query_result part = { 0 };
-    const int e = last_events_search(t, m->parts, q, &part);
-
-    return market_account(m, &part, e);
-}
-
 static int prepare(struct market *m)
 {
-    event_list_clear(&m->events);
-    m->next = 0;
-    m->is_last = true;
-    switch (m->request->market) {
-    case sluice_v1_QueryRequest_Market_LATEST:
-        return latest_prepare(m, has_own_type(m->request) ? m->query->type[0] : 0);
-    case sluice_v1_QueryRequest_Market_WITH_QUOTE:
-        return with_quote_prepare(m);
-    default:
-        return book_prepare(m);
-    }
+    m->is_prepared = true;
+    return m->request->market == sluice_v1_QueryRequest_Market_LATEST
+               ? latest_prepare(m, has_own_type(m->request) ? m->query->type[0] : 0)
+               : book_prepare(m);
 }
 
 int market_give(struct market **market, struct parts *p, const struct query *q,
                 const sluice_v1_QueryRequest *request, struct query_reader *to,
                 struct query_result *ret)
 {
-    struct market *m = *market;
+    struct market *m = *market = *market ?: calloc(1, sizeof *m);
     int e = 0;
 
-    if (m == NULL) {
-        m = *market = calloc(1, sizeof *m);
-        if (m == NULL)
-            return -ENOMEM;
-        m->after =
-            (struct query_place){ request->after_index, request->after_slot, request->after_epoch };
-    }
+    if (m == NULL)
+        return -ENOMEM;
     m->parts = p;
     m->query = q;
     m->request = request;
     m->result = ret;
-    if (request->market == sluice_v1_QueryRequest_Market_WITH_QUOTE && to->vectors != NULL &&
-        !request->newest_first && !request->as_sent && !m->needs_lanes) {
-        e = quote_stream_give(m, to);
-        if (!m->needs_lanes)
-            return MIN(e, 0);
-        quote_stream_free(m->stream);
-        m->stream = NULL;
-    }
-    while (e == 0 && (request->limit == 0 || ret->events < request->limit)) {
-        struct event_out event;
-
-        if (m->next == m->events.n) {
-            e = m->is_last ? 1 : prepare(m);
-            continue;
-        }
-        event = *event_list_get(&m->events, m->next);
-        if (request->market == sluice_v1_QueryRequest_Market_WITH_QUOTE &&
-            m->quote_of[m->next] != MARKET_NO_QUOTE)
-            event.quote = event_list_get(&m->quotes, m->quote_of[m->next]);
-        m->next++;
+    if (request->market == sluice_v1_QueryRequest_Market_WITH_QUOTE)
+        e = with_quote_give(m, to);
+    else if (!m->is_prepared)
+        e = prepare(m);
+    while (e == 0 && m->next < m->events.n && (to->limit == 0 || ret->events < to->limit)) {
         ret->events++;
-        e = to->each(to->arg, &event);
+        e = to->each(to->arg, event_list_get(&m->events, m->next++));
     }
-    return e < 0 ? e : 0;
+    return MIN(e, 0);
 }
 
 void market_free(struct market *m)
@@ -172,10 +137,6 @@ void market_free(struct market *m)
     if (m == NULL)
         return;
     event_list_fini(&m->events);
-    event_list_fini(&m->quotes);
-    with_quote_forget(m);
-    quote_stream_free(m->stream);
-    scans_close(m->scans);
-    standing_fini(&m->standing);
+    with_quote_free(m->with_quote);
     free(m);
 }

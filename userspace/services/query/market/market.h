@@ -2,11 +2,11 @@
  * market.h - the state of the market at a moment: the last trade and quote of each symbol, trades
  * with the quotes that were in force, and order books. docs/read/market-state.md has the rules.
  *
- * All three answer with events. These are prepared some at a time, and wait in a struct market for
+ * All three answer with events. What is left of them waits in a struct market for
  * the next slice of the answer (query/answer/live.h).
  *
  * Thread:  any; a struct market has one owner.
- * Memory:  that of last_events.h, and copies of the events that wait. The log's parts keep up to
+ * Memory:  that of last_events.h or asof.h, and copies of the events that wait. The log's parts keep up to
  *          MARKET_MEMO_BYTES of last trades and quotes for the next query, as much of the users'
  *          own types together, and as much of books.
  * Errors:  as query.h; -ERANGE: a book's numbers do not fit into one event; -EOVERFLOW: it has

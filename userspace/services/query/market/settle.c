@@ -12,6 +12,7 @@
 
 #include "base/alloc.h"
 #include "proto/event.pb.h"
+#include "query/bars/amendments.h"
 #include "query/engine/symbols.h"
 
 #define ROUND_EVENTS_MIN 1024u

@@ -1,9 +1,7 @@
 /*
- * with_quote.c - gives trades the quotes that were in force. It takes some thousand trades, and
- * then reads the quotes of their time, while a table has the last one of each symbol.
- *
- * That quote usually has the trade's source and currency. The other trades go through the same
- * steps again with a narrower choice of quotes. Each choice is a *lane* with a table of its own.
+ * with_quote.c - gives trades the quotes that were in force. It reads a batch of trades twice:
+ * first only their keys, for asof.h, and then with the reader's fields. So the trades reach the
+ * reader as those of any query do, and nothing of them is copied.
  */
 #include "query/market/market_private.h"
 
@@ -11,382 +9,425 @@
 #include <sys/param.h>
 
 #include "base/alloc.h"
+#include "base/decimal.h"
 #include "base/job/budget.h"
-#include "base/protobuf/event_bounds.h"
-#include "proto/event.pb.h"
-#include "query/index/format/fields.h"
+#include "base/protobuf/wire_copy.h"
+#include "query/bars/standing.h"
+#include "query/market/asof.h"
 
-#define TRADES_BYTES_MAX (1u << 20)
-#define LANES_WITH_SCANS 3u /* keep their stripes for the next trades, which takes memory */
+#define EVENT(field) sluice_v1_Event_##field##_tag
+#define QUOTE(field) sluice_v1_Quote_##field##_tag
+#define CURRENCY     sluice_v1_Trade_currency_tag
 
-/* The quotes that a trade is offered next. It only moves down this list. */
-enum choice { ANY_QUOTE, OWN_SOURCE, OWN_SOURCE_AND_CURRENCY, OWN_CURRENCY, CHOSEN };
+/* Batches grow, so that an answer begins early. Two batches share the stripe where they meet. */
+#define KEYS_MIN        4096u
+#define KEYS_MAX        65536u
+#define KEYS_MAX_NARROW 16384u /* with little memory, or with whole events */
+#define LOOKED_PER_KEY  32u    /* a pattern that leaves out more ends a batch early */
+#define SYMBOL_HINTS    8192u
 
-struct lane_key {
-    struct query_name source;                    /* "": any */
-    char currency[EVENT_CURRENCY_BYTES_MAX + 1]; /* the same */
-};
+#define KEY_FIELDS                                                                                 \
+    (EVENT_TOP_BIT(EVENT(source)) | EVENT_TOP_BIT(EVENT(timestamp_ns)) |                           \
+     EVENT_TOP_BIT(EVENT(symbol)) | EVENT_DETAIL_BIT(CURRENCY))
 
-struct quote_lane {
-    struct quote_lane *next;
-    struct lane_key key;
-    struct last_events in_force; /* it has seen the quotes of [seen_from_ns, seen_to_ns) */
-    uint64_t seen_from_ns, seen_to_ns;
-    struct quote_sides **sides; /* for the first sides_n symbols of in_force */
-    size_t sides_n, sides_room;
-    bool reads_all_quotes; /* also those that no trade gets */
-    bool keeps_scans;
+/* One of the two readings of the trades. */
+struct pass {
+    struct query_place after; /* the last trade that it has had */
     struct scans *scans;
 };
 
-/* Some of the market's trades in one lane. */
-struct joining {
+struct with_quote {
+    struct asof asof;
+    struct pass of_keys, of_trades;
+    struct standing standing;
+    uint32_t keys_max; /* of the last batch */
+    uint32_t next;     /* the key of the next trade to give */
+    bool is_last;      /* no batch follows */
+
+    /* Of the current call. */
     struct market *market;
-    struct quote_lane *lane;
-    struct query quotes; /* the lane's, of any time */
-    struct joined_trade {
-        uint32_t number;        /* in the market's events */
-        uint32_t symbol;        /* in the lane's table */
-        uint32_t quote;         /* in the market's quotes, or MARKET_NO_QUOTE */
-        bool is_quoted;         /* the lane has a quote for it, which may be too old */
-    } trade[MARKET_TRADES_MAX]; /* the oldest first */
-    size_t n, joined;
-    uint32_t listed;      /* the quote that was added last, or MARKET_NO_QUOTE */
-    uint32_t last_symbol; /* of the last quote */
-    size_t next;          /* the first trade that is not before the last quote */
-    bool is_spoilt;       /* it has to begin again, and read all quotes */
+    struct query_reader *to;
+    struct query_result part;
+    bool is_cut; /* the reader has ended it */
+
+    uint32_t symbol_hint[SYMBOL_HINTS]; /* by the address of a text, which a stripe has once */
+    struct single {
+        const uint8_t *text[3];
+        uint64_t bytes[3];
+    } single; /* for key_of() */
+    struct event_list joined;
+    struct asof_quote combined[EVENT_VECTOR_ROWS];
+    uint64_t number[ASOF_FIELDS][EVENT_VECTOR_ROWS];
+    const uint8_t *text[ASOF_FIELDS][EVENT_VECTOR_ROWS];
 };
 
-static uint64_t time_of(const struct joining *j, size_t i)
+/* The fields of some trades that make their keys. */
+struct key_vectors {
+    uint32_t rows;
+    const uint64_t *time_ns;
+    struct event_vector symbol, source, currency;
+    bool amends; /* then its time is not that of its trade, and it gets no quote */
+};
+
+static struct key_vectors keys_of(const struct event_vectors *v)
 {
-    return j->market->events.event[j->trade[i].number].out.time_ns;
+    return (struct key_vectors){ .rows = v->rows,
+                                 .time_ns = v->top[EVENT(timestamp_ns)].number,
+                                 .symbol = v->top[EVENT(symbol)],
+                                 .source = v->top[EVENT(source)],
+                                 .currency = v->detail[CURRENCY] };
 }
 
-static void fields_of(struct index_fields *ret, struct event_list *list, size_t number)
+/* The result borrows from w and from the event. */
+static struct key_vectors key_of(struct with_quote *w, const struct event_out *event)
 {
-    index_fields_of(ret, event_list_get(list, number));
-}
-
-/* Without a currency, a trade or a quote fits any. */
-static bool fits_currency(const struct index_fields *quote, const void *currency, size_t bytes)
-{
-    const struct wire own = event_currency(quote);
-
-    return bytes == 0 || wire_left(&own) == 0 ||
-           (wire_left(&own) == bytes && memcmp(own.at, currency, bytes) == 0);
-}
-
-/* --- one lane --------------------------------------------------------------------------------- */
-
-static void lane_forget(struct quote_lane *l)
-{
-    last_events_fini(&l->in_force);
-    while (l->sides_n > 0)
-        quote_sides_free(l->sides[--l->sides_n]);
-    free(l->sides);
-    scans_close(l->scans);
-    l->scans = NULL;
-    l->sides = NULL;
-    l->sides_room = l->seen_to_ns = 0;
-}
-
-static int is_in_currency(void *lane, const struct event_out *quote)
-{
-    const char *currency = ((const struct quote_lane *)lane)->key.currency;
     struct index_fields f;
 
-    index_fields_of(&f, quote);
-    return fits_currency(&f, currency, strlen(currency));
+    index_fields_of(&f, event);
+    const struct wire currency = event_currency(&f);
+
+    w->single =
+        (struct single){ .text = { f.symbol, f.source, currency.at },
+                         .bytes = { f.symbol_bytes, f.source_bytes, wire_left(&currency) } };
+    return (struct key_vectors){ .rows = 1,
+                                 .time_ns = &event->time_ns,
+                                 .symbol = { &w->single.bytes[0], &w->single.text[0] },
+                                 .source = { &w->single.bytes[1], &w->single.text[1] },
+                                 .currency = { &w->single.bytes[2], &w->single.text[2] },
+                                 .amends = f.amends };
 }
 
-static int number_symbols(struct joining *j)
+static inline const uint8_t *text_of(struct event_vector v, uint32_t row)
 {
-    struct quote_lane *l = j->lane;
+    return v.number[row] > 0 ? v.text[row] : (const uint8_t *)"";
+}
 
-    for (struct joined_trade *t = j->trade; t < j->trade + j->n; t++) {
-        struct index_fields f;
+static inline size_t bytes_of(struct event_vector v, uint32_t row)
+{
+    return MIN(v.number[row], NAMES_BYTES_MAX);
+}
 
-        fields_of(&f, &j->market->events, t->number);
-        const int64_t number = last_events_number(&l->in_force, f.symbol, f.symbol_bytes);
+/* A quick test for the same text as in the row before. */
+static inline bool repeats(struct event_vector v, uint32_t row)
+{
+    return row > 0 && v.text[row] == v.text[row - 1] && v.number[row] == v.number[row - 1];
+}
 
-        if (number < 0)
-            return (int)number;
-        if (!ALLOC_GROW(l->sides, l->sides_room, (size_t)number + 1))
+static int read_trades(struct with_quote *w, struct pass *pass, const struct query *q,
+                       struct query_reader to)
+{
+    const struct market *m = w->market;
+
+    to.newest_first = m->request->newest_first;
+    to.after = pass->after;
+    to.arg = w;
+    to.fields |= KEY_FIELDS;
+    to.scans = &pass->scans;
+    return m->request->as_sent ? query_read(m->parts, q, &to, &w->part)
+                               : standing_read(&w->standing, m->parts, q, &to, &w->part);
+}
+
+static void pass_fini(struct pass *pass)
+{
+    scans_close(pass->scans);
+    *pass = (struct pass){ .after = pass->after };
+}
+
+/* --- the keys --------------------------------------------------------------------------------- */
+
+static int add_keys(struct with_quote *w, const struct key_vectors v)
+{
+    struct asof *a = &w->asof;
+    int64_t source = 0, currency = 0;
+
+    if (!ALLOC_GROW(a->key, a->keys_room, a->keys + v.rows))
+        return -ENOMEM;
+    for (uint32_t row = 0; row < v.rows; row++) {
+        const uint8_t *text = text_of(v.symbol, row);
+        uint32_t *hint = &w->symbol_hint[(uintptr_t)text / 2 % SYMBOL_HINTS];
+        const int64_t symbol =
+            v.amends ? ASOF_NO_SYMBOL
+                     : names_get_hinted(&a->symbols, hint, 0, text, bytes_of(v.symbol, row));
+
+        if (!repeats(v.source, row))
+            source = names_get(&a->texts, 0, text_of(v.source, row), bytes_of(v.source, row));
+        if (!repeats(v.currency, row))
+            currency = names_get(&a->texts, 0, text_of(v.currency, row), bytes_of(v.currency, row));
+        if ((symbol | source | currency) < 0)
             return -ENOMEM;
-        while (l->sides_n <= (size_t)number)
-            l->sides[l->sides_n++] = NULL;
-        t->symbol = (uint32_t)number;
+        a->key[a->keys++] = (struct asof_key){ .time_ns = v.time_ns[row],
+                                               .symbol = (uint32_t)symbol,
+                                               .source = (uint32_t)source,
+                                               .currency = (uint32_t)currency };
     }
     return 0;
 }
 
-/* Gives the trades before that time the quotes that the table has now. */
-static int join_before(struct joining *j, uint64_t time_ns)
+/* Returns 1 if the batch ends with this trade. */
+static int end_keys(struct with_quote *w, struct query_place last)
 {
-    struct market *m = j->market;
-    struct quote_lane *l = j->lane;
-    int e = 0;
+    w->of_keys.after = last;
+    w->is_last = w->asof.keys < w->keys_max && w->part.events_read / LOOKED_PER_KEY < w->keys_max;
+    return !w->is_last;
+}
 
-    for (; e == 0 && j->joined < j->n && time_of(j, j->joined) < time_ns; j->joined++) {
-        struct joined_trade *t = &j->trade[j->joined];
-        const struct event_out *quote = &l->in_force.symbol[t->symbol].last[LAST_QUOTE].copy.out;
-        const struct event_out *before =
-            j->listed != MARKET_NO_QUOTE ? &m->quotes.event[j->listed].out : NULL;
-        const uint64_t oldest_ns = market_oldest_quote_ns(m, time_of(j, j->joined));
-        const bool has_quote = quote->index != 0 && quote->time_ns >= oldest_ns;
-        /* A side that was joined for the trade before may be too old for this one. */
-        const bool may_differ = oldest_ns > 0 && l->sides[t->symbol] != NULL;
+static int on_key_vectors(void *arg, const struct event_vectors *trades, struct query_place last)
+{
+    return add_keys(arg, keys_of(trades)) ?: end_keys(arg, last);
+}
 
-        if (has_quote && (may_differ || before == NULL || before->index != quote->index ||
-                          before->slot != quote->slot)) {
-            j->listed = (uint32_t)m->quotes.n;
-            e = quote_sides_complete(m, &j->quotes, &l->sides[t->symbol], quote, oldest_ns,
-                                     &m->quotes);
-        }
-        t->quote = has_quote ? j->listed : MARKET_NO_QUOTE;
-        t->is_quoted = quote->index != 0;
+static int on_key_event(void *arg, const struct event_out *trade)
+{
+    return add_keys(arg, key_of(arg, trade))
+               ?: end_keys(arg, (struct query_place){ trade->index, trade->slot, trade->epoch });
+}
+
+static int join_batch(struct with_quote *w, const struct query *q)
+{
+    struct market *m = w->market;
+    const uint64_t limit = m->request->limit > 0 ? m->request->limit - m->result->events : 0;
+    const uint64_t most = w->asof.keeps_events || budget_is_tight() ? KEYS_MAX_NARROW : KEYS_MAX;
+
+    w->keys_max = (uint32_t)MIN(MAX(4 * w->keys_max, KEYS_MIN), most);
+    if (q->events_read_max > 0) /* so that some trades are given before that many are read */
+        w->keys_max = (uint32_t)MIN(w->keys_max, q->events_read_max / LOOKED_PER_KEY + 1);
+    w->next = 0;
+    w->is_last = true;
+    asof_clear(&w->asof);
+    int e = read_trades(
+        w, &w->of_keys, q,
+        (struct query_reader){ .limit = limit, .each = on_key_event, .vectors = on_key_vectors });
+
+    e = market_account(m, &w->part, e);
+    return e == 0 && w->asof.keys > 0 ? asof_join(&w->asof, m) : e;
+}
+
+/* --- the trades ------------------------------------------------------------------------------- */
+
+static inline bool is_name(const struct name *name, struct event_vector v, uint32_t row)
+{
+    return name->bytes == bytes_of(v, row) &&
+           short_equal((const uint8_t *)name->text, v.text[row], name->bytes);
+}
+
+/* Are these the trades of the next keys? Between two slices, some may have expired. */
+static bool have_next_keys(const struct with_quote *w, const struct key_vectors v)
+{
+    const struct asof_key *key = w->asof.key + w->next;
+    const struct name *symbol = w->asof.symbols.at, *text = w->asof.texts.at;
+
+    assert(w->next + v.rows <= w->asof.keys);
+    if (v.amends)
+        return key->symbol == ASOF_NO_SYMBOL;
+    for (uint32_t row = 0; row < v.rows; row++, key++) {
+        const bool repeats_texts = repeats(v.source, row) && key->source == key[-1].source &&
+                                   repeats(v.currency, row) && key->currency == key[-1].currency;
+
+        if (key->time_ns != v.time_ns[row] || key->symbol == ASOF_NO_SYMBOL ||
+            !is_name(&symbol[key->symbol], v.symbol, row) ||
+            (!repeats_texts && (!is_name(&text[key->source], v.source, row) ||
+                                !is_name(&text[key->currency], v.currency, row))))
+            return false;
     }
-    return e;
+    return true;
 }
 
-static struct quote_sides *sides_of(const struct quote_lane *l, uint32_t symbol)
+/* The key's quote. If that has two parts, it is made in `room`. */
+static inline const struct asof_quote *quote_of(const struct asof *a, const struct asof_key *key,
+                                                struct asof_quote *room)
 {
-    return symbol < l->sides_n ? l->sides[symbol] : NULL;
+    const struct asof_quote *quote = &a->batch.at[key->quote], *other = &a->batch.at[key->other];
+
+    if (key->other == 0)
+        return quote;
+    const unsigned venue = quote_sides_venue(quote_sides_of(other->value));
+
+    *room = *quote;
+    if (quote_sides_combine(room->value, other->value))
+        room->value[venue] = other->value[venue];
+    return room;
 }
 
-static int on_quote(void *arg, const struct event_out *event)
+static int make_vectors(struct with_quote *w, const struct asof_quote *const *quote, uint32_t rows,
+                        struct event_vectors *ret)
 {
-    struct joining *j = arg;
-    struct last_events *t = &j->lane->in_force;
-    const struct name *last = &t->names.at[j->last_symbol];
-    struct index_fields f;
-    int64_t number = j->last_symbol;
+    const struct name *name = w->asof.texts.at;
+    bool are_valid = true;
 
-    index_fields_read(&f, event->event, event->event_bytes);
-    /* The query may have left out the quote that has the prices which this one lacks. */
-    j->is_spoilt = !j->lane->reads_all_quotes && (f.which == 0 || quote_has_one_side(&f));
-    if (j->is_spoilt || f.which == 0)
-        return j->is_spoilt;
-    if (last->bytes != f.symbol_bytes || memcmp(last->text, f.symbol, f.symbol_bytes) != 0)
-        number = last_events_number(t, f.symbol, f.symbol_bytes);
-    if (number < 0)
-        return (int)number;
-    j->last_symbol = (uint32_t)number;
-    return join_before(j, event->time_ns)
-               ?: quote_sides_offer(sides_of(j->lane, j->last_symbol), event, &f)
-               ?: newest_offer(&t->symbol[j->last_symbol].last[LAST_QUOTE], event);
-}
+    *ret = (struct event_vectors){ .rows = rows, .type = sluice_v1_EventType_QUOTE };
+    for (unsigned field = 0; field < ASOF_FIELDS; field++) {
+        uint64_t *restrict number = w->number[field];
+        const uint8_t **text = asof_is_text(field) ? w->text[field] : NULL;
 
-/* Looks for earlier quotes of the symbols that trade, and have had none since the first trade. */
-static int find_earlier_quotes(struct joining *j)
-{
-    struct last_events *t = &j->lane->in_force;
-    struct query q = j->quotes;
-    int e = 0;
-
-    for (size_t i = 0; e == 0 && i < j->n; i++) {
-        const struct last_symbol *s = &t->symbol[j->trade[i].symbol];
-
-        if (!s->was_wanted && s->last[LAST_QUOTE].copy.out.index == 0)
-            e = last_events_want(t, j->trade[i].symbol);
-    }
-    q.to_ns = j->lane->seen_from_ns;
-    return e == 0 && t->wanted_n > 0 ? market_search(j->market, t, &q) : e;
-}
-
-static int read_quotes(struct joining *j, const struct query *q)
-{
-    struct quote_lane *l = j->lane;
-    struct query_reader to = {
-        .each = on_quote, .arg = j, .fields = UINT32_MAX, .scans = l->keeps_scans ? &l->scans : NULL
-    };
-    struct query_result part = { 0 };
-    struct merge *merge = NULL;
-    const int e = q->from_ns < l->seen_to_ns ? merge_open(&merge, j->market->parts, q, &to, &part)
-                                                   ?: merge_until(merge, l->seen_to_ns)
-                                             : 0;
-
-    merge_close(merge);
-    return market_account(j->market, &part, e);
-}
-
-static int join(struct joining *j)
-{
-    struct quote_lane *l = j->lane;
-    struct query q = market_query(j->market, sluice_v1_EventType_QUOTE);
-    int e;
-
-    q.from_ns = 0;
-    q.match = l->key.currency[0] != '\0' ? is_in_currency : NULL; /* a pattern chooses trades */
-    q.match_arg = l;
-    if (l->key.source.text[0] != '\0') {
-        q.source[0] = l->key.source;
-        q.sources = 1;
-    }
-    j->quotes = q;
-    j->joined = j->next = j->last_symbol = 0;
-    j->listed = MARKET_NO_QUOTE;
-    j->is_spoilt = false;
-    if (l->seen_to_ns == 0)
-        l->seen_from_ns = l->seen_to_ns = time_of(j, 0);
-    q.from_ns = l->seen_to_ns;
-    l->seen_to_ns = time_of(j, j->n - 1) + 1;
-    q.to_ns = l->keeps_scans ? q.to_ns : l->seen_to_ns;
-    e = number_symbols(j) ?: find_earlier_quotes(j) ?: read_quotes(j, &q);
-    if (e != 0 || !j->is_spoilt)
-        return e ?: join_before(j, UINT64_MAX);
-    lane_forget(l);
-    l->reads_all_quotes = true;
-    return join(j);
-}
-
-/* --- choosing lanes --------------------------------------------------------------------------- */
-
-static struct lane_key key_of(struct market *m, size_t trade, enum choice choice)
-{
-    struct lane_key key;
-    struct index_fields f;
-
-    memset(&key, 0, sizeof key);
-    if (choice == ANY_QUOTE)
-        return key;
-    fields_of(&f, &m->events, trade);
-    const struct wire currency = event_currency(&f);
-
-    if (choice != OWN_CURRENCY)
-        memcpy(key.source.text, f.source, f.source_bytes);
-    if (choice != OWN_SOURCE)
-        memcpy(key.currency, currency.at, MIN(wire_left(&currency), EVENT_CURRENCY_BYTES_MAX));
-    return key;
-}
-
-static struct quote_lane *lane_get(struct market *m, const struct lane_key *key)
-{
-    struct quote_lane *l = m->lanes;
-    unsigned lanes = 0;
-
-    for (; l != NULL && memcmp(&l->key, key, sizeof *key) != 0; lanes++)
-        l = l->next;
-    if (l == NULL && (l = malloc(sizeof *l)) != NULL) {
-        /* A query leaves out replaced quotes without asking for their currency. */
-        *l = (struct quote_lane){ .next = m->lanes,
-                                  .key = *key,
-                                  .reads_all_quotes = key->currency[0] != '\0',
-                                  .keeps_scans = lanes < LANES_WITH_SCANS &&
-                                                 !m->request->newest_first && !budget_is_tight() };
-        m->lanes = l;
-    }
-    return l;
-}
-
-/* Takes what the lane has offered the trade, and says which lane it needs next. */
-static enum choice choose(struct market *m, const struct joined_trade *t, enum choice offered)
-{
-    const bool source_has_none = offered == OWN_SOURCE && !t->is_quoted;
-    struct index_fields trade, quote;
-
-    if (!source_has_none) /* then the quote of another source stays */
-        m->quote_of[t->number] = t->quote;
-    if (m->quote_of[t->number] == MARKET_NO_QUOTE || offered > OWN_SOURCE)
-        return CHOSEN;
-    fields_of(&trade, &m->events, t->number);
-    fields_of(&quote, &m->quotes, m->quote_of[t->number]);
-    const struct wire currency = event_currency(&trade);
-
-    if (offered == ANY_QUOTE && (trade.source_bytes != quote.source_bytes ||
-                                 memcmp(trade.source, quote.source, trade.source_bytes) != 0))
-        return OWN_SOURCE;
-    if (fits_currency(&quote, currency.at, wire_left(&currency)))
-        return CHOSEN;
-    return source_has_none ? OWN_CURRENCY : OWN_SOURCE_AND_CURRENCY;
-}
-
-/* Joins all trades that have this choice and the same lane as the first of them. Returns as the
- * functions of market_private.h, and leaves j->n at 0 if no trade has that choice. */
-static int join_next_lane(struct joining *j, uint8_t *choice_of, enum choice choice)
-{
-    struct market *m = j->market;
-    struct lane_key first;
-    int e;
-
-    j->n = 0;
-    for (size_t i = 0; i < m->events.n; i++) {
-        const size_t number = m->request->newest_first ? m->events.n - 1 - i : i;
-
-        if (choice_of[number] != choice)
+        if (field != ASOF_TIME && (w->to->fields & EVENT_DETAIL_BIT(field)) == 0)
             continue;
-        const struct lane_key key = key_of(m, number, choice);
-
-        if (j->n == 0)
-            first = key;
-        if (memcmp(&key, &first, sizeof key) == 0)
-            j->trade[j->n++].number = (uint32_t)number;
+        *(field == ASOF_TIME ? &ret->top[EVENT(timestamp_ns)] : &ret->detail[field]) =
+            (struct event_vector){ number, text };
+        for (uint32_t i = 0; i < rows; i++)
+            number[i] = quote[i]->value[field];
+        for (uint32_t i = 0; text != NULL && i < rows; i++) {
+            text[i] = (const uint8_t *)name[number[i]].text;
+            number[i] = name[number[i]].bytes;
+        }
+        if (field == QUOTE(price_scale) || field == QUOTE(size_scale))
+            for (uint32_t i = 0; i < rows; i++)
+                are_valid &= number[i] <= DECIMAL_SCALE_MAX;
     }
-    if (j->n == 0)
-        return 0;
-    j->lane = lane_get(m, &first);
-    e = j->lane != NULL ? join(j) : -ENOMEM;
-    for (size_t i = 0; e == 0 && i < j->n; i++)
-        choice_of[j->trade[i].number] = (uint8_t)choose(m, &j->trade[i], choice);
-    return e;
+    return are_valid ? 0 : -EBADMSG;
 }
 
-/* A lane cannot go back in time, so it gets all its trades at once. */
-static int join_all(struct market *m)
+static void note_given(struct with_quote *w, uint32_t trades, struct query_place last)
 {
-    struct joining *j = malloc(sizeof *j);
-    uint8_t choice_of[MARKET_TRADES_MAX];
-    int e = 0;
-
-    if (j == NULL)
-        return -ENOMEM;
-    j->market = m;
-    for (size_t i = 0; i < m->events.n; i++) {
-        struct index_fields f = { .amends = false };
-
-        if (m->request->as_sent) /* an amendment's time is not that of its trade */
-            fields_of(&f, &m->events, i);
-        choice_of[i] = f.amends ? CHOSEN : ANY_QUOTE;
-        m->quote_of[i] = MARKET_NO_QUOTE;
-    }
-    for (enum choice choice = ANY_QUOTE; e == 0 && choice < CHOSEN; choice += j->n == 0)
-        e = join_next_lane(j, choice_of, choice);
-    free(j);
-    return e;
+    w->next += trades;
+    w->of_trades.after = last;
+    w->market->result->events += trades;
 }
 
-void with_quote_forget(struct market *m)
+static int on_vectors(void *arg, const struct event_vectors *trades, struct query_place last)
 {
-    for (struct quote_lane *l; (l = m->lanes) != NULL; free(l)) {
-        m->lanes = l->next;
-        lane_forget(l);
-    }
-}
-
-static int on_trade(void *market, const struct event_out *event)
-{
-    struct market *m = market;
-
-    m->after = (struct query_place){ event->index, event->slot, event->epoch };
-    m->is_last = false;
-    return event_list_add(&m->events, event) ?: m->events.used >= TRADES_BYTES_MAX;
-}
-
-int with_quote_prepare(struct market *m)
-{
-    const sluice_v1_QueryRequest *r = m->request;
-    struct query trades = market_query(m, sluice_v1_EventType_TRADE);
-    const uint64_t limit =
-        MIN(r->limit > 0 ? r->limit - m->result->events : UINT64_MAX, MARKET_TRADES_MAX);
-    struct query_reader to = { r->newest_first,   limit, m->after, on_trade, m, UINT32_MAX,
-                               .scans = &m->scans };
-    struct query_result part;
+    struct with_quote *w = arg;
+    const struct asof_key *key = w->asof.key + w->next;
+    const struct asof_quote *quote[EVENT_VECTOR_ROWS];
+    struct event_vectors joined = *trades, quotes;
     int e;
 
-    event_list_clear(&m->quotes);
-    for (struct quote_lane *l = m->lanes; r->newest_first && l != NULL; l = l->next)
-        lane_forget(l);
-    e = r->as_sent ? query_read(m->parts, &trades, &to, &part)
-                   : standing_read(&m->standing, m->parts, &trades, &to, &part);
-    return market_account(m, &part, e) ?: join_all(m);
+    if (!have_next_keys(w, keys_of(trades)))
+        return 1;
+    for (uint32_t row = 0; row < trades->rows; row++) {
+        quote[row] = quote_of(&w->asof, &key[row], &w->combined[row]);
+        __builtin_prefetch(quote[row]);
+    }
+    if ((e = make_vectors(w, quote, trades->rows, &quotes)) < 0)
+        return e;
+    joined.quote = &quotes;
+    note_given(w, trades->rows, last);
+    e = w->to->vectors(w->to->arg, &joined, last);
+    w->is_cut = e > 0;
+    return e;
+}
+
+/* For a reader of vectors that gets a single trade: an event with the quote's time and values. */
+static int add_encoded(struct with_quote *w, const struct asof_quote *q)
+{
+    uint8_t detail[ASOF_FIELDS * (NAMES_BYTES_MAX + 2)], event[sizeof detail + 32];
+    uint8_t *end = detail, *to = wire_put_number(event, EVENT(type), sluice_v1_EventType_QUOTE);
+
+    for (unsigned field = 1; field < ASOF_FIELDS; field++) {
+        const struct name *name = asof_is_text(field) ? &w->asof.texts.at[q->value[field]] : NULL;
+
+        if (name != NULL)
+            end = wire_copy_bytes(end, field, (const uint8_t *)name->text, name->bytes);
+        else if (field == QUOTE(venue_timestamp_ns))
+            end = wire_put_fixed64(end, field, q->value[field]);
+        else
+            end = wire_put_number(end, field, q->value[field]);
+    }
+    to = wire_put_fixed64(to, EVENT(timestamp_ns), q->value[ASOF_TIME]);
+    *to++ = EVENT(quote) << 3 | WIRE_LENGTH;
+    to = mempcpy(wire_put_varint(to, (uint64_t)(end - detail)), detail, (size_t)(end - detail));
+    return event_list_add(&w->joined, &(struct event_out){ .event = event,
+                                                           .time_ns = q->value[ASOF_TIME],
+                                                           .event_bytes = (uint32_t)(to - event) });
+}
+
+static int on_event(void *arg, const struct event_out *trade)
+{
+    struct with_quote *w = arg;
+    const struct asof *a = &w->asof;
+    const struct asof_key *key = &a->key[w->next];
+    struct event_out joined = *trade;
+    int e = 0;
+
+    if (!have_next_keys(w, key_of(w, trade)))
+        return 1;
+    event_list_clear(&w->joined);
+    if (key->quote != 0)
+        e = a->keeps_events ? quote_sides_join(&w->joined, asof_event(&a->batch, key->quote),
+                                               asof_event(&a->batch, key->other))
+                            : add_encoded(w, quote_of(a, key, w->combined));
+    if (e < 0)
+        return e;
+    joined.quote = key->quote != 0 ? event_list_get(&w->joined, 0) : NULL;
+    note_given(w, 1, (struct query_place){ trade->index, trade->slot, trade->epoch });
+    e = w->to->each(w->to->arg, &joined);
+    w->is_cut = e > 0;
+    return e;
+}
+
+/* The first reading has counted these trades as looked at. */
+static int give_batch(struct with_quote *w, struct query q)
+{
+    const struct query_reader to = { .limit = w->asof.keys - w->next,
+                                     .each = on_event,
+                                     .fields = w->to->fields,
+                                     .vectors = w->to->vectors != NULL ? on_vectors : NULL };
+
+    q.events_read_max = 0;
+    const int e = read_trades(w, &w->of_trades, &q, to);
+
+    w->part.events_read = 0;
+    return market_account(w->market, &w->part, e) ?: w->is_cut;
+}
+
+/* --- both ------------------------------------------------------------------------------------- */
+
+/* After the two readings have had different trades, both go on behind the last one given. */
+static void begin_again(struct with_quote *w)
+{
+    pass_fini(&w->of_keys);
+    pass_fini(&w->of_trades);
+    standing_fini(&w->standing);
+    w->standing = (struct standing){ 0 };
+    w->of_keys.after = w->of_trades.after;
+    w->next = w->asof.keys;
+    w->is_last = false;
+}
+
+static int open_join(struct market *m, const struct query_reader *to)
+{
+    const uint64_t age_ms = m->request->quote_age_ms_max;
+    struct with_quote *w = m->with_quote = alloc_sparse(sizeof *w);
+
+    if (w == NULL)
+        return -ENOMEM;
+    w->of_keys.after = w->of_trades.after = to->after;
+    return asof_init(&w->asof, to->fields, to->vectors == NULL,
+                     age_ms > 0 && age_ms < UINT64_MAX / NS_PER_MS ? age_ms * NS_PER_MS
+                                                                   : UINT64_MAX);
+}
+
+int with_quote_give(struct market *m, struct query_reader *to)
+{
+    const struct query q = market_query(m, sluice_v1_EventType_TRADE);
+    int e = m->with_quote == NULL ? open_join(m, to) : 0;
+    struct with_quote *w = m->with_quote;
+    bool has_begun_again = false;
+
+    if (e < 0)
+        return e;
+    w->market = m;
+    w->to = to;
+    w->is_cut = false;
+    while (e == 0 && (to->limit == 0 || m->result->events < to->limit)) {
+        if (w->next == w->asof.keys) {
+            e = w->is_last ? 1 : join_batch(w, &q);
+        } else if ((e = give_batch(w, q)) == 0 && w->next < w->asof.keys) {
+            e = has_begun_again ? -ESTALE : 0; /* within a slice, nothing expires */
+            has_begun_again = true;
+            begin_again(w);
+        }
+    }
+    return e;
+}
+
+void with_quote_free(struct with_quote *w)
+{
+    if (w == NULL)
+        return;
+    asof_fini(&w->asof);
+    pass_fini(&w->of_keys);
+    pass_fini(&w->of_trades);
+    standing_fini(&w->standing);
+    event_list_fini(&w->joined);
+    alloc_sparse_free(w, sizeof *w);
 }

@@ -37,20 +37,42 @@ static int grow_slots(struct names *names)
     return 0;
 }
 
+/* The slot that has the name, or else the free one where it belongs. */
+static inline uint32_t slot_of(const struct names *names, uint32_t hash, uint8_t tag,
+                               const void *text, size_t bytes)
+{
+    uint32_t at = hash & (names->slots - 1);
+
+    for (; names->slot[at] != 0; at = (at + 1) & (names->slots - 1)) {
+        const struct name *name = &names->at[names->slot[at] - 1];
+
+        if (name->hash == hash && name->tag == tag && name->bytes == bytes &&
+            short_equal((const uint8_t *)name->text, text, bytes))
+            break;
+    }
+    return at;
+}
+
+int64_t names_find(const struct names *names, uint8_t tag, const void *text, size_t bytes)
+{
+    const uint32_t hash = names_hash(tag, text, bytes);
+    const uint32_t found = names->n > 0 ? names->slot[slot_of(names, hash, tag, text, bytes)] : 0;
+
+    return found > 0 ? (int64_t)found - 1 : -ENOENT;
+}
+
 int64_t names_get(struct names *names, uint8_t tag, const void *text, size_t bytes)
 {
-    uint32_t hash = names_hash(tag, text, bytes), at;
+    const uint32_t hash = names_hash(tag, text, bytes);
     struct name *name;
 
     assert(bytes <= NAMES_BYTES_MAX);
     if (names->n * 2 >= names->slots && grow_slots(names) < 0)
         return -ENOMEM;
-    for (at = hash & (names->slots - 1); names->slot[at] != 0; at = (at + 1) & (names->slots - 1)) {
-        name = &names->at[names->slot[at] - 1];
-        if (name->hash == hash && name->tag == tag && name->bytes == bytes &&
-            memcmp(name->text, text, bytes) == 0)
-            return names->slot[at] - 1;
-    }
+    const uint32_t at = slot_of(names, hash, tag, text, bytes);
+
+    if (names->slot[at] != 0)
+        return names->slot[at] - 1;
     if (!ALLOC_GROW(names->at, names->room, names->n + 1))
         return -ENOMEM;
     name = &names->at[names->n];

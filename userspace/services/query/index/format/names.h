@@ -61,4 +61,7 @@ names_get_hinted(struct names *names, uint32_t *hint, uint8_t tag, const void *t
     return number;
 }
 
+/* Returns the number of a name that is there already, or -ENOENT. It changes nothing. */
+int64_t names_find(const struct names *names, uint8_t tag, const void *text, size_t bytes);
+
 #endif
