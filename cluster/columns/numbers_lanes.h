@@ -46,9 +46,9 @@ INLINE lanes add(enum numbers_form form, lanes a, lanes b, uint64_t range)
 
 /* In each block of 2 * half lanes, the upper half gets the last lane of the lower half, and the
  * lower half gets zeros. */
-#define CARRIED_LANE(i, half) ((i) & (half) ? LANES + ((i) & -(half)) - 1 : (i))
-#define CARRIED(x, half)      __builtin_shufflevector((lanes){ 0 }, x, EACH_LANE(CARRIED_LANE, half))
-#define LAST_LANE(i, unused)  (LANES - 1)
+#define CARRY_LANE(i, half)  ((i) & (half) ? LANES + ((i) & -(half)) - 1 : (i))
+#define CARRIED(x, half)     __builtin_shufflevector((lanes){ 0 }, x, EACH_LANE(CARRY_LANE, half))
+#define LAST_LANE(i, unused) (LANES - 1)
 
 /* A number that is out of range becomes the highest, which costs less than a check. Only a forged
  * stripe has one. */

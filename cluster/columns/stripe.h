@@ -11,8 +11,8 @@
  * right ones, and that is the caller's job.
  *
  * Thread:  an open stripe never changes, so threads may share it. A reader has one owner.
- * Memory:  a stripe: 15 bytes and the symbol for each run, and 48 for each record. A reader: 8 bytes for
- *          each loaded value that is not the same in its whole chunk, and the loaded texts.
+ * Memory:  a stripe: its symbols, 15 bytes for each run, and 48 for each record. A reader: 8 bytes
+ *          for each loaded value that is not the same in its whole chunk, and the loaded texts.
  * Errors:  -EILSEQ: the bytes are damaged; -ENOMEM; or the source's error.
  */
 #ifndef SLUICE_CLUSTER_COLUMNS_STRIPE_H

@@ -65,6 +65,32 @@ static bool is_same(const struct pack_record *was, const struct log_record *r, c
            (r->payload_bytes == 0 || memcmp(payload, was->payload, r->payload_bytes) == 0);
 }
 
+/* Loads one row in `step` of each chunk. Returns 1 if their events differ from those of `all`. */
+static int compare_selected(const struct stripe_reader *all, const struct stripe *s,
+                            const struct byte_source *from, uint16_t step)
+{
+    static thread_local uint8_t event[2][STRIPE_EVENT_BYTES];
+    struct stripe_reader *r = NULL;
+    int e = stripe_reader_open(&r) ?: stripe_reader_begin(r, s);
+
+    for (uint32_t chunk = 0; e == 0 && chunk < s->chunks; chunk++) {
+        uint16_t row[STRIPE_CHUNK_ROWS];
+        struct stripe_selection selected = { .row = row };
+
+        for (uint16_t i = (s->chunk[chunk].rows - 1) % step; i < s->chunk[chunk].rows; i += step)
+            row[selected.n++] = i;
+        e = stripe_load_rows(r, from, chunk, UINT32_MAX, selected);
+        for (uint32_t i = 0; e == 0 && i < selected.n; i++) {
+            const int bytes = stripe_restore_event(r, chunk, row[i], 0, UINT32_MAX, event[0]);
+
+            e = bytes != stripe_restore_event(all, chunk, row[i], 0, UINT32_MAX, event[1]) ||
+                (bytes > 0 && memcmp(event[0], event[1], (size_t)bytes) != 0);
+        }
+    }
+    stripe_reader_close(r);
+    return e;
+}
+
 int stripe_rig_compare(const struct stripe *s, const struct byte_source *from,
                        const struct chain *c)
 {
@@ -80,6 +106,7 @@ int stripe_rig_compare(const struct stripe *s, const struct byte_source *from,
         differs = differs || (e == 0 && !is_same(&c->at[i], &record, payload));
         free(payload);
     }
+    e = e ?: compare_selected(r, s, from, 3) ?: compare_selected(r, s, from, 41);
     stripe_reader_close(r);
     return e ?: differs;
 }
