@@ -20,6 +20,8 @@
     (EVENT_DETAIL_BIT(sluice_v1_##Message##_price_scale_tag) |                                     \
      EVENT_DETAIL_BIT(sluice_v1_##Message##_size_scale_tag))
 
+#define SYMBOL_STRIDE 8u /* a stripe often has many symbols between two watched ones */
+
 /* The state of scan_run(). */
 struct scanning {
     struct scan *scan;
@@ -126,6 +128,9 @@ static int find_watched(struct scanning *g)
     for (uint32_t i = 0; name < end && i < t->symbols; name++) {
         int order = 1;
 
+        while (i + SYMBOL_STRIDE < t->symbols &&
+               compare_name(&t->symbol[i + SYMBOL_STRIDE], name) < 0)
+            i += SYMBOL_STRIDE;
         while (i < t->symbols && (order = compare_name(&t->symbol[i], name)) < 0)
             i++;
         if (order == 0)
@@ -708,7 +713,7 @@ void scan_clear(struct scan *s, bool all)
 
 void scan_forget_query(struct scan *s)
 {
-    verdicts_close(s->verdicts);
+    verdicts_forget(s->verdicts);
     buffer_fini(&s->event);
     buffer_fini(&s->made);
     free(s->enrichment);
@@ -716,7 +721,6 @@ void scan_forget_query(struct scan *s)
         scan_gathered_free(s->gathered);
         s->gathered = NULL;
     }
-    s->verdicts = NULL;
     s->enrichment = NULL;
     s->schema = NULL;
 }

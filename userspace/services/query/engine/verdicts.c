@@ -57,6 +57,13 @@ uint32_t verdicts_fields(const struct query *q)
     return (fields & EVENT_ENRICHMENT) == 0 ? fields : 0;
 }
 
+/* No plain row has this type, so find_keys() begins anew. */
+void verdicts_forget(struct verdicts *v)
+{
+    if (v != NULL)
+        v->bands.type = 0;
+}
+
 void verdicts_close(struct verdicts *v)
 {
     if (v == NULL)

@@ -4,7 +4,7 @@
  * no comparisons of its own, and a filter on a size costs a look-up for each row.
  *
  * Thread:  that of the scan.
- * Memory:  about 60 KiB, and 256 KiB more for a pattern that reads texts or several fields.
+ * Memory:  about 140 KiB, and 256 KiB more for a pattern that reads texts or several fields.
  */
 #ifndef SLUICE_STORE_QUERY_VERDICTS_H
 #define SLUICE_STORE_QUERY_VERDICTS_H
@@ -15,9 +15,11 @@
 uint32_t verdicts_fields(const struct query *q);
 
 /* Adds ROW_MATCHES or ROW_MATCHES_NOT to the flags of the selected plain rows, and deselects those
- * that the scan leaves out. Those fields are loaded. A scan keeps its pattern until it frees
- * s->verdicts. */
+ * that the scan leaves out. Those fields are loaded. A scan keeps its pattern until
+ * verdicts_forget(). */
 int verdicts_judge(struct scan *s, struct scan_selection *rows, uint32_t fields);
-void verdicts_close(struct verdicts *v); /* safe on NULL */
+/* Both are safe on NULL. */
+void verdicts_forget(struct verdicts *v);
+void verdicts_close(struct verdicts *v);
 
 #endif
