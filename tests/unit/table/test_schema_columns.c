@@ -260,6 +260,10 @@ static void write_log(struct rig *r, unsigned odd_one_in)
         to = put_bytes(put_bytes(to, sluice_v1_Event_source_tag, "s", 1), sluice_v1_Event_id_tag,
                        &n, 2);
         to = wire_put_fixed64(to, sluice_v1_Event_timestamp_ns_tag, START + n);
+        if (n % 5 != 0) /* these rows go as vectors, too */
+            to = put_bytes(to, sluice_v1_Event_attributes_tag, "\x0a\x01k\x12\x01v", 6);
+        if (n % 3 != 0) /* a field of the producer */
+            to = mempcpy(to, "\xa0\x06\x07", 3);
         (void)archive_rig_add(&l, event, (size_t)(to - event));
     }
     event_log_close(&l);
