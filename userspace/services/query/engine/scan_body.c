@@ -230,7 +230,7 @@ static int mark_column(struct scan *s, unsigned column, uint32_t *rest, size_t *
         return 0; /* no plain row has it */
     const int e = find_doubtful(s, column, f, is_doubtful);
 
-    if (e < 0 || memchr(is_doubtful, true, s->stripe->chunks) == NULL)
+    if (e < 0 || memchr(is_doubtful, 1, s->stripe->chunks) == NULL)
         return e;
     for (const struct scan_row *row = s->row; row < s->row + s->rows; row++, rest++) {
         if (!is_doubtful[row->chunk] || !has_column(s, row, column))

@@ -416,5 +416,5 @@ bool event_batch_put_bodies(struct event_batch *b, const struct event_vectors *e
         put_column(&x, v, &all);
     for (uint32_t i = 0; i < n; i++)
         b->misfits += x.is_misfit[i];
-    return memchr(is_changed, true, n) != NULL;
+    return memchr(is_changed, 1, n) != NULL;
 }
