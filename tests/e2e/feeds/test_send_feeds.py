@@ -32,7 +32,7 @@ def lines(*messages: object) -> bytes:
 
 
 def count(node: Node, *words: str) -> int:
-    return len(node.cli("query", "--json", *words).stdout.splitlines())
+    return len(node.cli("query", "--json", "--as-sent", *words).stdout.splitlines())
 
 
 @pytest.fixture(scope="module")

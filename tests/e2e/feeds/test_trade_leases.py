@@ -62,7 +62,7 @@ def answered(p: subprocess.Popen) -> int:
 
 
 def count(node: Node, *words: str) -> int:
-    return len(node.insist("query", "--json", "--barrier", *words).stdout.splitlines())
+    return len(node.insist("query", "--json", "--as-sent", "--barrier", *words).stdout.splitlines())
 
 
 def wait_refused(node: Node) -> None:

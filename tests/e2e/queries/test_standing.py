@@ -50,11 +50,13 @@ class Market:
                       text="\n".join(lines).encode())
 
     def command(self, options: Options, *more: str) -> list[Row]:
-        words = [word for name, value in options.items() for word in ("--" + name, str(value)) if word != "true"]
+        words = [word for name, value in options.items() for one in (value if isinstance(value, list) else [value])
+                 for word in ("--" + name, str(one)) if word != "true"]
         return [json.loads(line) for line in self.node.cli("query", "--json", *words, *more).stdout.splitlines()]
 
     def get(self, options: Options) -> Row:
-        with urllib.request.urlopen("http://%s/events?%s" % (self.http, urllib.parse.urlencode(options))) as answer:
+        query = urllib.parse.urlencode(options, doseq=True)
+        with urllib.request.urlopen("http://%s/events?%s" % (self.http, query)) as answer:
             page: Row = json.load(answer)
         expect(page["complete"], page)
         return page
@@ -196,6 +198,7 @@ def test_random_histories() -> None:
     def compare(q: Options, local: bool) -> None:
         trades = standing(ticks, q)
         options = {name: text(value) if name in ("from", "to") else value for name, value in q.items()}
+        options.setdefault("source", ["a", "b"])  # so that their trades add up
         newest, group = r.random() < 0.4, r.choice(["symbol", "source", "type", "minute"])
         of_rows = {**options, **({"order": "newest"} if newest else {}), **r.choice([{}, {"with-quote": "true"}])}
         rows = m.command(of_rows, "--dir", m.node.data) if local else m.pages(of_rows, 1 + len(trades) // 4)
@@ -255,6 +258,7 @@ def test_only_the_last_revision_of_a_stored_bar_stands() -> None:
                    "as-of": r.choice(indexes), "where": '{"volume": [{"numeric": [">=", 10]}]}'}
         q = {name: value for name, value in choices.items() if r.random() < 0.4}
         wanted, options = stand(q), {name: text(value) if name == "from" else value for name, value in q.items()}
+        options.setdefault("source", ["a", "b"])  # so that their trades add up
         newest, group = r.random() < 0.4, r.choice(["symbol", "source", "type", "minute"])
         of_rows = {**options, **({"order": "newest"} if newest else {})}
         rows = m.command(of_rows, "--dir", m.node.data) if local else m.pages(of_rows, 1 + len(wanted) // 7)
@@ -341,8 +345,8 @@ def test_quotes_of_the_own_source_and_currency() -> None:
         offered = [q for q in quotes[symbol] if q[0] == source] or quotes[symbol]
         fitting = [bid for _, own, bid in offered if own == currency or "" in (own, currency)]
         wanted.append((n, fitting[-1] if fitting else None))
-        events.append(ev.Event(type=ev.TRADE, source=source, trade=ev.Trade(price=n, size=1, currency=currency),
-                               **head))
+        events.append(ev.Event(type=ev.TRADE, source=source, **head,
+                               trade=ev.Trade(price=n, size=1, currency=currency, venue=source)))
 
     def joined(options: Options) -> list[tuple[int, int | None]]:
         return [(e["price"], e.get("bidPrice")) for e in m.command({"with-quote": "true", **options})]

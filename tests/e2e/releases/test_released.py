@@ -95,7 +95,7 @@ def test_withdrawn(commit):
         expect_equal([{key: w[key] for key in expected["list"][0]} for w in listed], expected["list"], "the list")
         expect(all("by" in w and "time" in w for w in listed), listed)
         for where in (), ("--dir", node.data):
-            rows = node.cli("query", "--format", "json", *where).stdout.splitlines()
+            rows = node.cli("query", "--as-sent", "--format", "json", *where).stdout.splitlines()
             expect_equal({json.loads(row)["source"] for row in rows}, {"b", "d", "filler"}, "the sources")
 
 
@@ -147,7 +147,7 @@ def test_long_list(commit: str) -> None:
     with kept_node(home, 1) as node:
         expect_equal(node.json("withdraw", "list"), expected["list"], "the list")
         for where in (), ("--dir", node.data):
-            rows = node.cli("query", "--format", "json", *where).stdout.splitlines()
+            rows = node.cli("query", "--as-sent", "--format", "json", *where).stdout.splitlines()
             expect_equal({json.loads(row)["source"] for row in rows}, {"s260", "filler"}, "the sources")
 
 
