@@ -646,7 +646,7 @@ int amendments_find(struct making *m)
 
             change->trade.rule = conditions_rule(&m->conditions, text.at, wire_left(&text));
         }
-        e = making_stale(m, 0, change->time_ns);
+        e = making_stale(m, change->time_ns);
     }
     return e;
 }

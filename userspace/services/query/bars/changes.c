@@ -103,12 +103,6 @@ const struct change *changes_of_row(const struct changes *c, const struct scan *
     return change_at(c, at.index, at.slot);
 }
 
-bool amendments_change_row(const struct changes *c, const struct scan *scan,
-                           const struct scan_row *row)
-{
-    return c->n > 0 && changes_of_row(c, scan, row) != NULL;
-}
-
 int amendments_correct(struct changes *c, const struct change *change,
                        const struct event_out *trade, struct event_out *ret)
 {

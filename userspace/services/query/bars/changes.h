@@ -86,9 +86,6 @@ static inline bool changes_may_have(const struct changes *c, uint64_t time_ns)
     return c->times != NULL && (c->times[bit / 8] >> bit % 8 & 1) != 0;
 }
 
-bool amendments_change_row(const struct changes *c, const struct scan *scan,
-                           const struct scan_row *row);
-
 /* Makes the trade as its correction leaves it. Its bytes are borrowed from c until the next call.
  * Returns 0, -ENOMEM, or -EMSGSIZE if no event may be so long. */
 int amendments_correct(struct changes *c, const struct change *change,

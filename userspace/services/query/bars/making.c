@@ -199,7 +199,7 @@ int making_currency(const struct making *m, struct bar *b, uint32_t currency)
         currency_text(other, currency));
 }
 
-int making_stale(struct making *m, uint32_t symbol, uint64_t ns)
+int making_stale(struct making *m, uint64_t ns)
 {
     const uint64_t from_ns = ns - ns % INDEX_MINUTE_NS;
 

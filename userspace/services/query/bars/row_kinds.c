@@ -26,10 +26,15 @@ int row_kinds_open(struct row_kinds *k, struct making *m, const struct opened *o
                    uint64_t to_ns)
 {
     const uint32_t kinds = o->index->header.kinds;
-    const struct row_kind *before = NULL;
+    bool is_first = true;
 
-    *k = (struct row_kinds){ m,          o,       from_ns,         to_ns, k->at,
-                             k->present, k->room, k->present_room, 0,     m->has_stored_venues };
+    k->making = m;
+    k->part = o;
+    k->from_ns = from_ns;
+    k->to_ns = to_ns;
+    k->n = 0;
+    k->has_two_currencies = false;
+    k->needs_look = m->has_stored_venues;
     if (!ALLOC_GROW(k->at, k->room, kinds) || !ALLOC_GROW(k->present, k->present_room, kinds))
         return -ENOMEM;
     for (uint32_t i = 0; i < kinds; i++) {
@@ -51,14 +56,16 @@ int row_kinds_open(struct row_kinds *k, struct making *m, const struct opened *o
                                       .venue = kind.venue,
                                       .is_special = (kind.flags & KIND_SPECIAL) != 0,
                                       .may_hide_conditions = may_hide == 1 };
-        k->needs_look |= may_hide == 1 || (k->at[i].is_special && m->asks_conditions) ||
-                         (before != NULL && before->currency != kind.currency);
-        before = &k->at[i];
+        k->has_two_currencies |= !is_first && k->currency != kind.currency;
+        k->needs_look |=
+            may_hide == 1 || (k->at[i].is_special && m->asks_conditions) || k->has_two_currencies;
+        k->currency = kind.currency;
+        is_first = false;
     }
     return 0;
 }
 
-int row_kinds_read(struct row_kinds *k, uint32_t row)
+static int read_row(struct row_kinds *k, uint32_t row)
 {
     struct index_count count;
     struct index_list l;
@@ -121,7 +128,7 @@ static int is_partly_stored(const struct row_kinds *k, uint32_t row, const struc
 static int look_at_row(void *arg, uint32_t row)
 {
     struct row_kinds *k = arg;
-    int e = row_kinds_read(k, row);
+    int e = read_row(k, row);
 
     for (uint32_t i = 0; e == 0 && i < k->n; i++) {
         const struct row_kind *kind = &k->at[k->present[i]];
@@ -142,8 +149,15 @@ int row_kinds_suffice(struct row_kinds *k, bool *ret)
     return MIN(e, 0);
 }
 
+int row_kinds_choose(struct row_kinds *k, uint32_t row)
+{
+    return k->has_two_currencies ? read_row(k, row) : 0;
+}
+
 uint32_t row_kinds_currency(const struct row_kinds *k, uint64_t minute)
 {
+    if (!k->has_two_currencies)
+        return k->currency;
     for (uint32_t i = 0; i < k->n; i++) {
         const struct row_kind *kind = &k->at[k->present[i]];
 

@@ -21,7 +21,9 @@ struct row_kinds {
     struct row_kind *at; /* for each kind of the index */
     uint32_t *present;   /* the wanted kinds of the row that was read last */
     uint32_t room, present_room, n;
-    bool needs_look; /* the kinds alone do not show that the bars of all rows will do */
+    uint32_t currency;       /* of the last wanted kind */
+    bool has_two_currencies; /* in all rows together; none counts as one */
+    bool needs_look;         /* the kinds alone do not show that the bars of all rows will do */
 };
 
 void row_kinds_fini(struct row_kinds *k);
@@ -32,8 +34,8 @@ int row_kinds_open(struct row_kinds *k, struct making *m, const struct opened *o
 /* Says whether the bars of all wanted rows answer the query. */
 int row_kinds_suffice(struct row_kinds *k, bool *ret);
 
-/* Reads a row, for the next one. */
-int row_kinds_read(struct row_kinds *k, uint32_t row);
+/* Chooses the row for row_kinds_currency(). */
+int row_kinds_choose(struct row_kinds *k, uint32_t row);
 /* The code of the currency in this minute. */
 uint32_t row_kinds_currency(const struct row_kinds *k, uint64_t minute);
 

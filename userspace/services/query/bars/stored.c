@@ -690,16 +690,11 @@ static int find_traded(struct making *m)
 /* An unfinished bar covers a part of a minute, whose trades then have to be read. */
 static int note_divided_minutes(struct making *m)
 {
-    uint32_t *symbol_of_key = calloc(m->stored_keys + 1, sizeof *symbol_of_key);
-    int e = symbol_of_key != NULL ? 0 : -ENOMEM;
+    int e = 0;
 
-    for (uint32_t symbol = 0; e == 0 && symbol < m->stored_n; symbol++)
-        for (uint32_t i = 0; i < m->stored[symbol].venues; i++)
-            symbol_of_key[m->stored[symbol].venue[i].key] = symbol;
     for (uint32_t i = 0; e == 0 && i < m->cover.n; i++)
         if (m->cover.at[i].until_ns % INDEX_MINUTE_NS != 0)
-            e = making_stale(m, symbol_of_key[m->cover.at[i].key], m->cover.at[i].until_ns);
-    free(symbol_of_key);
+            e = making_stale(m, m->cover.at[i].until_ns);
     return e;
 }
 

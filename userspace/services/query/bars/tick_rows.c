@@ -73,18 +73,22 @@ static int use_texts(struct merging *g, const struct scan_row *row)
                               &g->venue, &g->calendar);
 }
 
-/* A corrected trade may match although the trade as it was sent does not. */
-static int add_event(const struct merging *g, const struct scan_row *row)
+static int add_row(struct merging *g, const struct scan_row *row, struct detail *d)
 {
+    const enum tick_use use = tick_row_use(&g->making->changes, g->scan, row);
     struct event_out event;
     int e;
 
-    if ((row->flags & ROW_MATCHES_NOT) != 0)
-        return amendments_change_row(&g->making->changes, g->scan, row)
-                   ? scan_event(g->scan, row, &event) ?: ticks_take_event(g->adding, &event, false)
-                   : 0;
-    e = scan_event_matches(g->scan, row, &event);
-    return e < 0 ? e : ticks_take_event(g->adding, &event, e == 1);
+    if (use == TICK_ABSENT)
+        return 0;
+    if (use == TICK_SINGLE || (row->flags & g->checked_flag) != 0) {
+        e = (row->flags & ROW_MATCHES_NOT) != 0 ? scan_event(g->scan, row, &event)
+                                                : scan_event_matches(g->scan, row, &event);
+        return e < 0 ? e : ticks_take_event(g->adding, &event, e == 1);
+    }
+    e = use_symbol(g, row->symbol, UINT32_MAX) ?: read_detail(g, row, d);
+    d->symbol = g->detail.symbol;
+    return e ?: ticks_take_detail(g->adding, d, row->time_ns);
 }
 
 static int add_rows(struct merging *g, const struct tick_sum *s)
@@ -92,17 +96,8 @@ static int add_rows(struct merging *g, const struct tick_sum *s)
     struct detail d = { 0 };
     int e = 0;
 
-    for (const struct scan_row *row = g->scan->row + s->first;
-         e == 0 && row < g->scan->row + s->end; row++) {
-        if ((row->flags & g->checked_flag) != 0 ||
-            !tick_row_is_simple(&g->making->changes, g->scan, row)) {
-            e = add_event(g, row);
-            continue;
-        }
-        e = use_symbol(g, row->symbol, UINT32_MAX) ?: read_detail(g, row, &d);
-        d.symbol = g->detail.symbol;
-        e = e ?: ticks_take_detail(g->adding, &d, row->time_ns);
-    }
+    for (uint32_t i = s->first; e == 0 && i < s->end; i++)
+        e = add_row(g, &g->scan->row[i], &d);
     return e;
 }
 
@@ -193,15 +188,18 @@ static int add_scan(void *arg, struct scan *s)
     return e;
 }
 
-/* The fields of the detail that the bars need. Venues matter to quotes only by their calendars. */
+/* The fields of the detail that the bars need. A venue matters only to calendars, to a table of
+ * conditions and to stored bars. */
 static uint32_t fields_of(const struct making *m)
 {
     const sluice_v1_QueryRequest_Price price = m->request->bar_price;
+    const bool needs_venue = (m->calendars != NULL && m->calendar == NULL) ||
+                             m->request->bar_conditions[0] != '\0' || m->has_stored_venues;
 
     if (price == sluice_v1_QueryRequest_Price_TRADED)
-        return TRADE_TEXTS | TRADE_NUMBERS;
-    return (m->calendars != NULL && m->calendar == NULL ? QUOTE_TEXTS : QUOTE_BIT(currency)) |
-           QUOTE_BIT(price_scale) | QUOTE_BIT(sequence) |
+        return (needs_venue ? TRADE_TEXTS : TRADE_TEXTS & ~TRADE_BIT(venue)) | TRADE_NUMBERS;
+    return (needs_venue ? QUOTE_TEXTS : QUOTE_BIT(currency)) | QUOTE_BIT(price_scale) |
+           QUOTE_BIT(sequence) |
            (price != sluice_v1_QueryRequest_Price_ASK ? QUOTE_BIT(bid_price) | QUOTE_BIT(bid_size)
                                                       : 0) |
            (price != sluice_v1_QueryRequest_Price_BID ? QUOTE_BIT(ask_price) | QUOTE_BIT(ask_size)

@@ -30,8 +30,6 @@ struct tick {
     bool has_conditions;
 };
 
-enum tick_use { TICK_SUMMED, TICK_SINGLE, TICK_ABSENT };
-
 static struct stripe_vector column(const struct chunk *c, unsigned chunk, unsigned field)
 {
     const bool is_loaded = (c->scan->wish.fields & EVENT_DETAIL_BIT(field)) != 0;
@@ -113,7 +111,7 @@ INLINE enum tick_use read_tick(const struct chunk *c, uint32_t at,
     if (!is_trade && !ticks_quote_halves(&q, which, &halves))
         return TICK_ABSENT;
     *ret = (struct tick){ .price = (int64_t)halves, .size = is_trade ? q.bid_size : 0 };
-    return is_uniform || adjust_tick(c, at, is_trade, ret) ? TICK_SUMMED : TICK_SINGLE;
+    return is_uniform || adjust_tick(c, at, is_trade, ret) ? TICK_SIMPLE : TICK_SINGLE;
 }
 
 /* The order of a source's ticks. */
@@ -145,10 +143,11 @@ INLINE const struct scan_row *sum_up(const struct chunk *c, const struct scan_ro
     for (; row < end && row->symbol == head.symbol && row->chunk == head.chunk &&
            row->flags == head.flags && row->time_ns - from_ns < width_ns;
          row++) {
-        if (!is_uniform && (!has_same_texts(c, first, row) ||
-                            !tick_row_is_simple(c->rules->changes, c->scan, row)))
+        if (!is_uniform && !has_same_texts(c, first, row))
             break;
-        const enum tick_use use = read_tick(c, row->row, which, is_uniform, &t);
+        const enum tick_use use =
+            (is_uniform ? TICK_SIMPLE : tick_row_use(c->rules->changes, c->scan, row))
+                ?: read_tick(c, row->row, which, is_uniform, &t);
         const unsigned __int128 at = moment_of(c, row);
 
         if (use == TICK_SINGLE)
@@ -196,12 +195,12 @@ INLINE struct tick_sum *sum_chunk(struct chunk *c, const struct scan_row **at,
 
     for (const uint8_t chunk = row->chunk; row < end && row->chunk == chunk;) {
         struct tick t = { 0 };
-        const enum tick_use use = c->fits && tick_row_is_simple(c->rules->changes, c->scan, row)
-                                      ? read_tick(c, row->row, which, is_uniform, &t)
-                                      : TICK_SINGLE;
+        const enum tick_use use = tick_row_use(c->rules->changes, c->scan, row)
+                                      ?: c->fits ? read_tick(c, row->row, which, is_uniform, &t)
+                                                 : TICK_SINGLE;
         const uint16_t number = (uint16_t)(row - rows);
 
-        if (use != TICK_SUMMED) {
+        if (use != TICK_SIMPLE) {
             if (use == TICK_SINGLE && (to == first || to[-1].ticks > 0))
                 *to++ = (struct tick_sum){ .first = number };
             if (use == TICK_SINGLE)

@@ -38,17 +38,28 @@ struct tick_sum {
     bool has_conditions, has_sequence;
 };
 
-static inline bool tick_row_is_simple(const struct changes *changes, const struct scan *s,
-                                      const struct scan_row *row)
-{
-    const uint8_t wanted = ROW_IS_PLAIN | ROW_MATCHES;
+enum tick_use {
+    TICK_SIMPLE = 0, /* its columns have all that counts */
+    TICK_SINGLE,     /* it has to be added by itself */
+    TICK_ABSENT,     /* it does not count */
+};
 
-    return (row->flags & wanted) == wanted &&
-           (changes->n == 0 || !amendments_change_row(changes, s, row));
+/* A corrected trade may match although the trade as it was sent does not. */
+static inline enum tick_use tick_row_use(const struct changes *changes, const struct scan *s,
+                                         const struct scan_row *row)
+{
+    const uint8_t simple = ROW_IS_PLAIN | ROW_MATCHES;
+    const struct change *change = changes->n > 0 ? changes_of_row(changes, s, row) : NULL;
+
+    if (change != NULL)
+        return change->is_cancelled ? TICK_ABSENT : TICK_SINGLE;
+    return (row->flags & simple) == simple       ? TICK_SIMPLE
+           : (row->flags & ROW_MATCHES_NOT) != 0 ? TICK_ABSENT
+                                                 : TICK_SINGLE;
 }
 
 /* For scan_wish.then: leaves the sums in s->made, in the order of the rows. The rows between them
- * are quotes that lack a side. */
+ * do not count. */
 int tick_sums_make(void *rules, struct scan *s);
 
 #endif

@@ -260,7 +260,7 @@ static int add_row(void *arg, uint32_t row)
 
     if (e < 0)
         return e;
-    e = a->has_traits ? row_kinds_read(&a->kinds, row) : 0;
+    e = a->has_traits ? row_kinds_choose(&a->kinds, row) : 0;
     e = e ?: index_list_move(&a->bars, row);
     while (e == 0 && (e = index_bars_next(&a->bars, &bar)) == 1 && bar->first_ns < a->to_ns)
         e = bar->first_ns >= a->from_ns
@@ -517,9 +517,9 @@ int ticks_add(struct making *m)
 
         has_ties |= (b->open_is_tied || b->close_is_tied) && b->high != b->low;
         if (b->open_is_tied && b->high != b->low)
-            e = making_stale(m, b->symbol, b->open.ns);
+            e = making_stale(m, b->open.ns);
         if (e == 0 && b->close_is_tied && b->high != b->low)
-            e = making_stale(m, b->symbol, b->close.ns);
+            e = making_stale(m, b->close.ns);
     }
     if (e == 0 && has_ties)
         e = add_ticks(&a);
