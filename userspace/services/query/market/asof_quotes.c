@@ -84,6 +84,9 @@ static bool find_symbol(const struct asof *a, uint32_t *at, const struct stripe_
 
 static enum quote_side side_of(const struct columns *c, uint32_t row)
 {
+    if (stripe_value(&c->of[QUOTE(bid_price)], row) != 0 &&
+        stripe_value(&c->of[QUOTE(ask_price)], row) != 0)
+        return QUOTE_WHOLE;
     return quote_sides_with(
         stripe_value(&c->of[QUOTE(bid_price)], row) | stripe_value(&c->of[QUOTE(bid_size)], row),
         stripe_value(&c->of[QUOTE(ask_price)], row) | stripe_value(&c->of[QUOTE(ask_size)], row));
@@ -91,7 +94,7 @@ static enum quote_side side_of(const struct columns *c, uint32_t row)
 
 static bool is_same(const struct stripe_vector *v, uint32_t a, uint32_t b)
 {
-    return stripe_value(v, a) == stripe_value(v, b);
+    return v->mask == 0 || v->value[a] == v->value[b];
 }
 
 /* Lets the row replace the pick of its series among [rivals, end). False: there is none. */
@@ -231,62 +234,54 @@ struct taking {
     struct asof *asof;
     struct scan *scan;
     struct columns columns;
+    struct asof_quote same;                 /* the values that all rows of the chunk have */
+    uint32_t varying;                       /* a bit for each of its other fields */
+    bool has_failed;                        /* for lack of memory */
     uint32_t hint[ASOF_FIELDS][TEXT_HINTS]; /* chosen by the address of a text */
 };
 
-/* Returns the number of the field's text, or an error. */
-static inline int64_t number_text(struct taking *t, unsigned field, struct wire text)
+static inline uint64_t number_text(struct taking *t, unsigned field, struct wire text)
 {
-    if (text.at == text.end)
-        return 0;
-    return names_get_hinted(&t->asof->texts, &t->hint[field][(uintptr_t)text.at % TEXT_HINTS], 0,
-                            text.at, MIN(wire_left(&text), NAMES_BYTES_MAX));
+    const int64_t number =
+        text.at == text.end
+            ? 0
+            : names_get_hinted(&t->asof->texts, &t->hint[field][(uintptr_t)text.at % TEXT_HINTS], 0,
+                               text.at, MIN(wire_left(&text), NAMES_BYTES_MAX));
+
+    t->has_failed |= number < 0;
+    return (uint64_t)MAX(number, 0);
 }
 
-/* These two give the source in the place of the time. They return 1, 0 for an event without
- * prices, or an error. */
-static int read_columns(struct taking *t, uint32_t row, uint64_t ret[ASOF_FIELDS])
+/* These two give the source in the place of the time. */
+static inline void read_columns(struct taking *t, uint32_t row, uint32_t fields,
+                                uint64_t ret[ASOF_FIELDS])
 {
-    const uint32_t fields = t->asof->fields;
-    int64_t lowest = 0;
-
-#pragma GCC unroll 16
-    for (unsigned field = 0; field < ASOF_FIELDS; field++) {
+    for (; fields != 0; fields &= fields - 1) {
+        const unsigned field = (unsigned)__builtin_ctz(fields);
         const struct stripe_vector *v = &t->columns.of[field];
 
-        if (field != SOURCE && (fields & EVENT_DETAIL_BIT(field)) == 0) {
-            ret[field] = 0;
-        } else if (field == SOURCE || asof_is_text(field)) {
-            ret[field] = (uint64_t)number_text(t, field, stripe_text(v, row));
-            lowest = MIN(lowest, (int64_t)ret[field]);
-        } else {
-            ret[field] = stripe_value(v, row);
-        }
+        ret[field] = field == SOURCE || asof_is_text(field)
+                         ? number_text(t, field, stripe_text(v, row))
+                         : stripe_value(v, row);
     }
-    return (int)lowest ?: 1;
 }
 
-static int read_event(struct taking *t, const struct event_out *event, uint64_t ret[ASOF_FIELDS])
+/* False: the event has no prices. */
+static bool read_event(struct taking *t, const struct event_out *event, uint64_t ret[ASOF_FIELDS])
 {
     struct event_field top[EVENT_NUMBERS], of[EVENT_NUMBERS];
     const struct event_field *quote = &top[sluice_v1_Event_quote_tag];
 
     if (!event_fields_read(top, EVENT_NUMBERS, event->event, event->event_bytes) ||
         quote->data == NULL || !event_fields_read(of, EVENT_NUMBERS, quote->data, quote->number))
-        return 0;
+        return false;
     of[SOURCE] = top[sluice_v1_Event_source_tag];
-    for (unsigned field = 0; field < ASOF_FIELDS; field++) {
-        const bool is_text = field == SOURCE || asof_is_text(field);
-        const int64_t number =
-            is_text && of[field].data != NULL
-                ? number_text(t, field, wire_init(of[field].data, of[field].number))
-                : 0;
-
-        if (number < 0)
-            return (int)number;
-        ret[field] = is_text ? (uint64_t)number : of[field].number;
-    }
-    return 1;
+    for (unsigned field = 0; field < ASOF_FIELDS; field++)
+        ret[field] = field != SOURCE && !asof_is_text(field) ? of[field].number
+                     : of[field].data != NULL
+                         ? number_text(t, field, wire_init(of[field].data, of[field].number))
+                         : 0;
+    return true;
 }
 
 /* A symbol's rows are in the order of the log. Their numbers serve as places if each time is read
@@ -312,6 +307,17 @@ static int carry(struct taking *t, const struct pick *p, const struct asof_quote
                       : asof_offer(&a->carried, &a->carried_symbols.at[number].uses, quote, event);
 }
 
+static void begin_chunk(struct taking *t, const struct scan_row *row)
+{
+    const uint32_t fields = (t->asof->fields >> EVENT_NUMBERS | 1u << SOURCE) % (1u << ASOF_FIELDS);
+
+    use_chunk(&t->columns, t->scan, row->chunk);
+    t->varying = 0;
+    for (unsigned field = 0; field < ASOF_FIELDS; field++)
+        t->varying |= fields & (uint32_t)(t->columns.of[field].mask != 0) << field;
+    read_columns(t, row->row, fields & ~t->varying, t->same.value);
+}
+
 static int take_pick(struct taking *t, const struct pick *p)
 {
     struct asof *a = t->asof;
@@ -324,15 +330,16 @@ static int take_pick(struct taking *t, const struct pick *p)
     if (quote == NULL)
         return -ENOMEM;
     if (row->chunk != t->columns.chunk)
-        use_chunk(&t->columns, t->scan, row->chunk);
+        begin_chunk(t, row);
     const bool is_in_columns = has_columns(&t->columns, t->scan, row);
 
     if ((event != NULL || !is_in_columns) && (e = scan_event(t->scan, row, &restored)) < 0)
         return e;
-    e = is_in_columns ? read_columns(t, row->row, quote->value)
-                      : read_event(t, &restored, quote->value);
-    if (e <= 0)
-        return e;
+    *quote = t->same;
+    if (is_in_columns)
+        read_columns(t, row->row, t->varying, quote->value);
+    else if (!read_event(t, &restored, quote->value))
+        return 0;
     quote->source = (uint32_t)quote->value[SOURCE];
     quote->value[ASOF_TIME] = row->time_ns;
     quote->place = place_of(t->scan, p->row);
@@ -352,5 +359,7 @@ int asof_take(void *asof, struct scan *s)
 
     for (size_t i = 0; e == 0 && i < s->made.bytes / sizeof *pick; i++)
         e = take_pick(&t, &pick[i]);
+    if (t.has_failed)
+        return -ENOMEM;
     return e ?: MAX(t.asof->texts.n, t.asof->carried_symbols.n) > QUERY_GROUPS_MAX ? -E2BIG : 0;
 }

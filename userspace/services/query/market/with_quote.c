@@ -22,8 +22,9 @@
 /* Batches grow, so that an answer begins early. Two batches share the stripe where they meet. */
 #define KEYS_MIN        4096u
 #define KEYS_MAX        65536u
-#define KEYS_MAX_NARROW 16384u /* with little memory, or with whole events */
-#define LOOKED_PER_KEY  32u    /* a pattern that leaves out more ends a batch early */
+#define KEYS_MAX_NARROW 16384u /* with whole events, or with less free memory than this: */
+#define PLENTY_BYTES    (128u << 20)
+#define LOOKED_PER_KEY  32u /* a pattern that leaves out more ends a batch early */
 #define SYMBOL_HINTS    8192u
 
 #define KEY_FIELDS                                                                                 \
@@ -186,7 +187,9 @@ static int join_batch(struct with_quote *w, const struct query *q)
 {
     struct market *m = w->market;
     const uint64_t limit = m->request->limit > 0 ? m->request->limit - m->result->events : 0;
-    const uint64_t most = w->asof.keeps_events || budget_is_tight() ? KEYS_MAX_NARROW : KEYS_MAX;
+    const uint64_t most = budget_is_tight()                                       ? KEYS_MIN
+                          : w->asof.keeps_events || budget_is_spent(PLENTY_BYTES) ? KEYS_MAX_NARROW
+                                                                                  : KEYS_MAX;
 
     w->keys_max = (uint32_t)MIN(MAX(4 * w->keys_max, KEYS_MIN), most);
     if (q->events_read_max > 0) /* so that some trades are given before that many are read */
