@@ -19,8 +19,9 @@
 #define SYMBOL_DOWNLOADS 4u /* that each symbol adds to market.downloads */
 
 struct unsettled {
-    struct query_name name;
+    const struct name *name;
     struct last_symbol *symbol;
+    uint32_t rank;     /* by name */
     uint8_t group;     /* the symbols of a group are read together; 0: it skips this step */
     uint64_t first;    /* the step needs no earlier record, */
     uint64_t floor_ns; /* and no earlier event */
@@ -37,7 +38,9 @@ struct settling {
     struct market *market;
     struct query asked; /* for the events of one kind */
     enum last_kind kind;
+    struct last_events *table;
     struct unsettled *all;
+    uint32_t *position; /* in `all`, by the number of the symbol */
     size_t n, room;
     struct watch_list watch;
     struct changes changes;
@@ -57,12 +60,10 @@ struct reading {
     uint64_t time_ns, place; /* of the last event */
 };
 
-static int by_name(const void *a, const void *b) { return strcmp(a, b); }
-
 static int on_event(void *reading, const struct event_out *event)
 {
     struct reading *r = reading;
-    struct query_name name = { "" };
+    struct settling *s = r->settling;
     struct index_fields f;
     int e;
 
@@ -72,10 +73,12 @@ static int on_event(void *reading, const struct event_out *event)
     r->time_ns = event->time_ns;
     r->place = event_place(event);
     index_fields_of(&f, event);
-    memcpy(name.text, f.symbol, f.symbol_bytes);
-    struct unsettled *u = bsearch(&name, r->group, r->n, sizeof *u, by_name);
+    const int64_t number = names_find(&s->table->names, 0, f.symbol, f.symbol_bytes);
+    struct unsettled *u = &s->all[number >= 0 ? s->position[number] : 0];
+    const bool is_asked =
+        u >= r->group && u < r->group + r->n && u->name - s->table->names.at == number;
 
-    e = u != NULL && event->time_ns >= u->floor_ns ? r->each(r->settling, u, event, &f) : 0;
+    e = is_asked && event->time_ns >= u->floor_ns ? r->each(s, u, event, &f) : 0;
     while (r->passed < r->n && r->group[r->passed].floor_ns > event->time_ns)
         r->passed++;
     return e ?: r->passed == r->n;
@@ -89,7 +92,7 @@ static bool narrow(struct settling *s, struct query *q, const struct unsettled *
     for (const struct unsettled *u = group; u < group + n; u++) {
         if (u->floor_ns >= q->to_ns)
             continue;
-        s->watch.at[s->watch.n++] = u->name;
+        memcpy(s->watch.at[s->watch.n++].text, u->name->text, sizeof s->watch.at->text);
         q->from_ns = MIN(q->from_ns, u->floor_ns);
         q->first = MIN(q->first, u->first);
     }
@@ -126,10 +129,17 @@ static int read_back(struct settling *s, struct unsettled *group, size_t n, sett
     return e;
 }
 
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(((const struct unsettled *)a)->name->text,
+                  ((const struct unsettled *)b)->name->text);
+}
+
 static int by_group(const void *a, const void *b)
 {
-    return ((const struct unsettled *)a)->group - ((const struct unsettled *)b)->group
-               ?: by_name(a, b);
+    const struct unsettled *x = a, *y = b;
+
+    return x->group - y->group ?: (int)x->rank - (int)y->rank;
 }
 
 static int for_each_group(struct settling *s,
@@ -138,6 +148,8 @@ static int for_each_group(struct settling *s,
     int e = 0;
 
     qsort(s->all, s->n, sizeof *s->all, by_group);
+    for (uint32_t i = 0; i < s->n; i++)
+        s->position[s->all[i].name - s->table->names.at] = i;
     for (size_t first = 0, end = 0; e == 0 && first < s->n; first = end) {
         while (end < s->n && s->all[end].group == s->all[first].group)
             end++;
@@ -344,13 +356,13 @@ static int list_unsettled(struct settling *s, struct last_events *t)
             return -ENOMEM;
         struct unsettled *u = &s->all[s->n++];
 
-        *u = (struct unsettled){ .symbol = symbol, .first = old != NULL ? old->mark.last + 1 : 0 };
+        *u = (struct unsettled){ .name = &t->names.at[i],
+                                 .symbol = symbol,
+                                 .first = old != NULL ? old->mark.last + 1 : 0 };
         u->has_news = symbol->last[s->kind].copy.out.index >= u->first;
         u->group = !u->has_news && u->first <= s->asked.last;
-        memcpy(u->name.text, t->names.at[i].text, t->names.at[i].bytes);
     }
-    s->watch.at = malloc((s->n + 1) * sizeof *s->watch.at);
-    return s->watch.at != NULL ? 0 : -ENOMEM;
+    return 0;
 }
 
 static int note_news(struct settling *s, struct unsettled *u, const struct event_out *event,
@@ -369,8 +381,14 @@ static int find_news(struct settling *s, struct unsettled *group, size_t n)
 static int settle(struct settling *s, struct last_events *t)
 {
     size_t news = 0;
-    int e = for_each_group(s, find_news);
+    int e;
 
+    qsort(s->all, s->n, sizeof *s->all, by_name);
+    for (uint32_t i = 0; i < s->n; i++)
+        s->all[i].rank = i;
+    s->watch.at = malloc(s->n * sizeof *s->watch.at);
+    s->position = calloc(t->names.n, sizeof *s->position);
+    e = s->watch.at != NULL && s->position != NULL ? for_each_group(s, find_news) : -ENOMEM;
     if (e != 0)
         return e;
     for (struct unsettled *u = s->all; e == 0 && u < s->all + s->n; u++) {
@@ -405,7 +423,7 @@ static int settle(struct settling *s, struct last_events *t)
 int latest_settle(struct market *m, const struct query *q, struct last_events *t,
                   enum last_kind kind)
 {
-    struct settling s = { .market = m, .asked = *q, .kind = kind };
+    struct settling s = { .market = m, .asked = *q, .kind = kind, .table = t };
     int e;
 
     s.asked.types = 1;
@@ -419,6 +437,7 @@ int latest_settle(struct market *m, const struct query *q, struct last_events *t
     }
     amendments_fini(&s.changes);
     watch_list_fini(&s.watch);
+    free(s.position);
     free(s.all);
     return e;
 }
