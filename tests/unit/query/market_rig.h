@@ -1,5 +1,5 @@
 /*
- * market_rig.h - the part of the market's tests that writes a log of known events, and asks about it.
+ * market_rig.h - writes a log of known events for the market's tests, and asks about it.
  */
 #ifndef SLUICE_TESTS_UNIT_STORE_MARKET_RIG_H
 #define SLUICE_TESTS_UNIT_STORE_MARKET_RIG_H

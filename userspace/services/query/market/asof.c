@@ -213,7 +213,7 @@ static uint32_t last_source(struct in_force f, uint32_t currency)
     return last != NULL ? last->source : 0;
 }
 
-/* The source's last fitting quote, or 0. Those with the sides of the quote `unlike` are left out. */
+/* The source's last fitting quote, or 0. It leaves out those with the sides of `unlike`. */
 static inline uint32_t last_of(struct in_force f, uint32_t source, uint32_t currency,
                                uint32_t unlike)
 {

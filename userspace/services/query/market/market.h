@@ -6,9 +6,9 @@
  * the next slice of the answer (query/answer/live.h).
  *
  * Thread:  any; a struct market has one owner.
- * Memory:  that of last_events.h or asof.h, and copies of the events that wait. The log's parts keep up to
- *          MARKET_MEMO_BYTES of last trades and quotes for the next query, as much of the users'
- *          own types together, and as much of books.
+ * Memory:  that of last_events.h or asof.h, and copies of the events that wait. The log's parts
+ *          keep up to MARKET_MEMO_BYTES of last trades and quotes for the next query, as much of
+ *          the users' own types together, and as much of books.
  * Errors:  as query.h; -ERANGE: a book's numbers do not fit into one event; -EOVERFLOW: it has
  *          more than LEVELS_MAX levels, or too many events have one timestamp.
  */
