@@ -6,6 +6,7 @@
 
 #include <xxhash.h>
 
+#include "base/alloc.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 #include "base/text_fault.h"
@@ -19,6 +20,7 @@
 #define END_MINUTES 2u                  /* of a feed, in which an echo is looked for */
 #define GROWTH      4u                  /* of ranges and steps */
 #define STEP_TRADES 65536u              /* a step should read at least so many */
+#define COPIES_MAX  (1u << 20)          /* that judging keeps */
 /* For a limited answer, no more trades are compared than these, unless a setting needs that. */
 #define DAY_TRADES_MAX 200000u
 
@@ -55,7 +57,10 @@ static void forget_range(struct overlaps *o)
 {
     feeds_fini(&o->feeds);
     o->from_ns = o->to_ns = 0;
-    o->has_copies = false;
+    free(o->copy);
+    o->copy = NULL;
+    o->copies = o->copies_room = 0;
+    o->has_copies = o->lacks_copies = false;
     o->unlike_rules = 0;
 }
 
@@ -167,7 +172,7 @@ static int on_doubt(void *arg, struct report first, struct report later)
     if ((a->is_overruled || b->is_overruled) && (is_one_day || order == 0))
         return 0;
     if (order != 0) {
-        (order < 0 ? b : a)->is_overruled = o->has_copies = true;
+        (order < 0 ? b : a)->is_overruled = o->has_copies = o->lacks_copies = true;
         return 0;
     }
     if (o->never_refuses || !are_near(asked(o), first, later))
@@ -221,6 +226,12 @@ static int on_twin(void *arg, struct sale *first, const struct sale *later)
         return drop(c, stays ? b : a);
     note_twin(o, first->report);
     note_twin(o, b);
+    o->lacks_copies |= o->copies == COPIES_MAX;
+    if (!o->lacks_copies) {
+        if (!ALLOC_GROW(o->copy, o->copies_room, o->copies + 1))
+            return -ENOMEM;
+        o->copy[o->copies++] = stays ? b : a;
+    }
     if (first->rule != later->rule && order == 0 && are_near(asked(o), first->report, b)) {
         o->unlike[0] = first->report;
         o->unlike[1] = b;
@@ -501,6 +512,7 @@ static int judge_range(struct comparison *c, struct times judged, bool is_first)
     e = compare(c);
     if (e != 0 || !c->has_doubt)
         return e;
+    o->copies = 0;
     c->is_final = true; /* is the doubt still there, without the feeds that are overruled now? */
     return compare(c);
 }
@@ -571,7 +583,12 @@ int overlaps_drop(struct overlaps *o, struct parts *p, uint64_t from_ns, uint64_
                             .range = widened(window, MARGIN_NS),
                             .dropped = changes,
                             .window = window };
+    int e = 0;
 
     assert(o->from_ns <= from_ns && to_ns <= o->to_ns);
-    return o->has_copies ? compare(&c) : 0;
+    if (o->lacks_copies)
+        return compare(&c);
+    for (uint32_t i = 0; e == 0 && i < o->copies; i++)
+        e = drop(&c, o->copy[i]);
+    return e;
 }

@@ -7,7 +7,7 @@
  * twins or is overruled. Then the copies of any window within that range can be listed.
  *
  * Thread:  any; a struct overlaps has one owner.
- * Memory:  that of feeds.h and twins.h.
+ * Memory:  that of feeds.h and twins.h, and up to 24 MiB.
  * Errors:  as amendments.h, feeds.h and choices.h; -EINVAL with a sentence in choices.error. A
  *          function returns 1 if the query has ended late or full.
  */
@@ -35,6 +35,10 @@ struct overlaps {
     bool divides_days;       /* because they have too many trades for a limited answer */
     struct feeds feeds;
     bool has_copies; /* some of its trades do not stand */
+    /* Those trades, if they are few and all twins. That saves reading them again. */
+    struct report *copy;
+    uint32_t copies, copies_room;
+    bool lacks_copies;
     /* Two twins in the query's range between which no setting chooses, and the bits in which the
      * rules of their conditions differ; 0: there are none. */
     struct report unlike[2];
