@@ -70,7 +70,8 @@ def undo(summary: dict) -> None:
 
 
 def stored(symbol: str, member: str = "timestamp") -> list:
-    return [json.loads(line)[member] for line in node.cli("query", "--json", "--symbol", symbol).stdout.splitlines()]
+    rows = node.cli("query", "--json", "--as-sent", "--symbol", symbol).stdout.splitlines()
+    return [json.loads(line)[member] for line in rows]
 
 
 def hours(symbol: str) -> list[str]:

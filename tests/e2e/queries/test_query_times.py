@@ -264,7 +264,8 @@ def test_other_events_keep_their_times_beside_daily_bars(node):
 
 
 def test_a_long_answer_follows_the_dates_in_all_its_slices(node):
-    send(node, "MANY", *[bar("2024-03-0%dT00:00:00Z" % day, day) for day in (5, 6) for _ in range(2000)])
+    send(node, "MANY", *[{**bar("2024-03-0%dT00:00:00Z" % day, day), "venue": "V%d" % n}
+                         for day in (5, 6) for n in range(2000)])
     rows = ask(node, "symbol=MANY&from=2024-03-05&to=2024-03-06&limit=9999")
     assert [row["close"] for row in rows] == [5] * 2000
 

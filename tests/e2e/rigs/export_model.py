@@ -171,6 +171,7 @@ def nanoseconds(text):
 
 def store(node, seed, n):
     """Sends n events. Returns their values in the order of the log, with their bytes as `raw`."""
+    node.set("trades.prefer", "feed,zürich")  # the sources share symbols and trade ids
     luck, now_ns = random.Random(seed), time.time_ns()
     made = [Maker(luck, number, now_ns) for number in range(n)]
     events = [{**m.values, "raw": m.event.SerializeToString()} for m in made]
