@@ -79,7 +79,9 @@ int64_t making_name(struct making *m, uint32_t *hint, const void *text, size_t b
 {
     const int64_t number = names_get_hinted(&m->names, hint, 0, text, bytes);
 
-    return number < m->facts_n ? number : number >= QUERY_GROUPS_MAX ? -E2BIG : know_names(m) ?: number;
+    if (number >= QUERY_GROUPS_MAX)
+        return -E2BIG;
+    return number < m->facts_n ? number : know_names(m) ?: number;
 }
 
 int making_detail(struct making *m, const struct event_out *event, uint32_t which,

@@ -14,8 +14,8 @@
 
 #define PATCH_MINUTES_MAX 131072u
 
-/* Finds or makes the patch for the query's symbols and whole minutes. *ret is for unpacked_put(), and NULL if the
- * patch would be too large. Returns as a step of making.h. */
+/* Finds or makes the patch for the query's symbols and whole minutes. *ret is for unpacked_put(),
+ * and NULL if the patch would be too large. Returns as a step of making.h. */
 int patch_get(struct making *m, const struct opened *o, struct unpacked **ret);
 
 /* Returns the bar or its replacement, which may have no trades. */

@@ -87,7 +87,7 @@ static struct surveyed *add_symbol(struct survey *s, const struct index_symbol *
     return &s->at[s->symbols.n++];
 }
 
-/* Merges the fresh symbols into the survey from the end, and drops those that it has no room for. */
+/* Merges the fresh symbols into the survey from the end, and drops those that do not fit. */
 static int take_fresh(struct surveying *y)
 {
     struct survey *s = y->survey, *fresh = &y->fresh;

@@ -1,6 +1,6 @@
 /*
- * tick_sums.c - see tick_sums.h. The numbers of a chunk are brought to the chunk's highest scale, so
- * that 64 bits hold the sums. A row that does not fit is left to the exact arithmetic of ticks.c.
+ * tick_sums.c - see tick_sums.h. The numbers of a chunk are brought to the chunk's highest scale,
+ * so that 64 bits hold the sums. A row that does not fit is left to the wide numbers of ticks.c.
  */
 #include "query/bars/tick_sums.h"
 

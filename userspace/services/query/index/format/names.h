@@ -41,13 +41,13 @@ static inline uint32_t names_hash(uint8_t tag, const void *text, size_t bytes)
     return hash ^ hash >> 16;
 }
 
-/* A hint for the name with this hash. It reads no name, so many of these overlap their cache misses. */
+/* A hint for the name with this hash. It reads no name, so several calls can overlap. */
 static inline uint32_t names_hint(const struct names *names, uint32_t hash)
 {
     return names->slots > 0 ? names->slot[hash & (names->slots - 1)] - 1 : UINT32_MAX;
 }
 
-/* As names_get(), but quicker if *hint is the answer. It may be any number, and becomes the answer. */
+/* As names_get(), but quicker if *hint is right. It may be any number, and becomes the answer. */
 __attribute__((always_inline)) static inline int64_t
 names_get_hinted(struct names *names, uint32_t *hint, uint8_t tag, const void *text, size_t bytes)
 {
