@@ -118,7 +118,7 @@ def test_settled(commit: str) -> None:
         assert node.json("withdraw", "list") == expected["list"]
         for where in (), ("--dir", node.data):
             assert b"1 that this answer needs is withdrawn, and not replaced yet (see withdrawal 2" in node.cli(
-                "query", "--count", *where).stderr
+                "query", "--count", *("--source=" + source for source in "abcd"), *where).stderr
 
 
 @released("dismissed.tar.xz")
