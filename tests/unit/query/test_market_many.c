@@ -187,7 +187,12 @@ static void trades_that_expire_during_an_answer_leave_the_others_their_quotes(vo
 {
     static const sluice_v1_QueryRequest r = { .market = sluice_v1_QueryRequest_Market_WITH_QUOTE };
 
-    add_mixed(39000, 1);
+    /* The first batch has the trades of many stripes, which the first slice does not reach. */
+    for (unsigned i = 0; i < 12000; i++) {
+        add_next((struct known){ TRADE + below(2), 1 + below(30), .trade_id = i + 1 });
+        if (i % 500 == 499)
+            pack_all(SEALED_PLAIN);
+    }
     m.between_slices = expire_more_trades;
     for (unsigned i = 0; i < 2; i++) {
         size_t kept = 0, given = 0, sent = 0;
