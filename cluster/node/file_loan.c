@@ -172,6 +172,11 @@ void file_loan_answer(const struct node_caller *to, const sluice_v1_FileRequest 
         node_refuse(to, -EOPNOTSUPP, "this node lends no such file, or no piece of that size");
         return;
     }
+    /* Release 0.9 would report an index of a later version as damaged. */
+    if (!is_pack && peers_lacking(to->c->peers, PEER_VERSION_CRASHES) != 0) {
+        node_refuse(to, -EOPNOTSUPP, "no index is lent while a member runs the previous release");
+        return;
+    }
     if (is_pack && !lends_packs(to))
         return;
     if (is_pack)

@@ -28,8 +28,8 @@ static void make_sound(void)
     uint8_t scores[BLOCK_EVENTS_MAX], *state = NULL;
     struct risk *risk = NULL;
     size_t state_bytes;
-    struct index_build *b;
-    int e = index_build_open(&b, 1, 1);
+    struct index_build *b = NULL;
+    int e = index_build_begin(&b, 1, 1);
 
     if (e == 0)
         e = risk_open(&risk, 1, NULL);
@@ -62,7 +62,7 @@ static void make_sound(void)
     if (e == 0)
         e = index_build_state(b, 1, state, state_bytes);
     if (e == 0)
-        e = index_build_end(b, digest, &sound, &sound_bytes);
+        e = index_build_write(b, 1, digest, &sound, &sound_bytes);
     assert(e == 0);
     free(state);
     risk_close(risk);

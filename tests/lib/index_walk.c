@@ -5,14 +5,11 @@
 
 int index_walk(const struct index *x)
 {
-    static struct index_cursor c;
-    const struct index_event *event;
     const struct index_bar *bar;
     static struct index_cache cache;
     uint8_t scores[BLOCK_EVENTS_MAX];
     struct index_record record;
     struct index_count count;
-    uint8_t bytes[COPY_EVENT_MAX];
     struct index_list l;
     int e = 0;
 
@@ -23,16 +20,7 @@ int index_walk(const struct index *x)
             e = index_get_scores(x, &cache, record.first_event, record.events, scores);
     }
     for (uint32_t row = 0; e == 0 && row <= x->header.symbols; row++) {
-        e = index_cursor_open(&c, x, row, 0, false);
-        while (e == 0 && (e = index_cursor_next(&c, &event)) == 1) {
-            if (event->copy != NULL)
-                (void)copy_event(event->copy, event->time_ns, bytes);
-            e = 0;
-        }
-        if (e == 0)
-            e = index_cursor_open(&c, x, row, UINT64_MAX / 2, true);
-        if (e == 0)
-            e = index_counts_open(&l, x, row);
+        e = index_counts_open(&l, x, row);
         while (e == 0 && (e = index_counts_next(&l, &count)) == 1)
             e = 0;
         if (e == 0)

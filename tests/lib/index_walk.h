@@ -1,5 +1,5 @@
 /*
- * index_walk.h - reads everything in an index, forwards and backwards.
+ * index_walk.h - reads everything in an index.
  */
 #ifndef SLUICE_TESTS_INDEX_WALK_H
 #define SLUICE_TESTS_INDEX_WALK_H

@@ -388,7 +388,7 @@ def test_upgrade():
     old.cli("index", "verify", old.data)
     old.start()
     expect_equal(len(answer("--barrier")), len(before), "events at the start")
-    wait_until(lambda: versions() == {5}, "the indexes are replaced")
+    wait_until(lambda: versions() == {6}, "the indexes are replaced")
     after, again = answer(), Model()
     expect_equal([e.get("risk") for e in after], [again.score(e) for e in after], "the scores")
     expect_equal([e.get("risk", 0) for e in after], [e.get("risk", 0) for e in before], "the known scores")

@@ -4,8 +4,11 @@ releases.py builds that release, and says when these cases are skipped.
 """
 import contextlib
 import json
+import pathlib
 import re
 
+from archive_rig import LARGE, send_large
+from job_rig import reached
 from pages import command_words, expect_shown, section
 from recorder import Pacer, Recorder, all_have_receipts, check_receipts, more_receipts, receipts, seeded
 from releases import earlier, needs_releases
@@ -155,6 +158,39 @@ def test_groups_and_spills_beside_0_9():
         drained(spilling)
         cluster.together()
         expect_equal(stored_sequences(spilling, "udp"), list(range(100 * turn + 100)), "the datagrams' events")
+    cluster.stop()
+
+
+def test_indexes_beside_0_9():
+    """0.9 gets no index of this build, and replaces those that it finds after a rollback; the scores stay"""
+    cluster = Cluster("indexes", tls=False, log__segment_bytes="1MiB", log__pack_padded_after_s=86400)
+    begin(cluster)
+    maker, old, leader = cluster
+    upgrade(cluster, [], maker)
+    cluster.lead(leader)
+    last = send_large(leader, "feed", 35)
+
+    def indexes(member):
+        reached(member, "indexed", last, hurry=False)
+        return {path.name: path.read_bytes() for path in pathlib.Path(member.data, "log").glob("*.idx")}
+
+    def answers(member):
+        return [lines(member, "query", "--json", "--source", "feed", *more) for more in ((), ("--order", "log"))]
+
+    built = indexes(old)
+    expect_equal([{image[8] for image in indexes(m).values()} for m in cluster], [{6}, {5}, {5}], "the versions")
+    old.heard("it runs another release")
+    wanted = answers(old)
+    expect(len(wanted[0]) == 35 * LARGE and any("risk" in e for e in wanted[0]), "all events, and some scores")
+    expect(answers(maker) == wanted, "the same answers")
+    upgrade(cluster, [], maker, earlier("0.9"))
+    expect(answers(maker) == wanted, "the same answers after the rollback")
+    expect(indexes(maker) == built, "the same indexes after the rollback")
+    upgrade(cluster, [], maker)
+    expect(answers(maker) == wanted and indexes(maker) == built, "this build uses the indexes of 0.9")
+    for m in cluster:
+        expect("damaged" not in m.stderr(1000), m.stderr(1000))
+        m.cli("index", "verify", m.data)
     cluster.stop()
 
 

@@ -20,6 +20,7 @@
 #include "cluster/disk/base.h"
 #include "cluster/log/block.h"
 #include "cluster/snapshot/checkpoint.h"
+#include "query/engine/stripes.h"
 #include "query/index/journal.h"
 #include "query/index/make.h"
 #include "query/index/scores.h"
@@ -63,68 +64,6 @@ static size_t select_events(const struct event_history *h, const struct sealed_s
             ret[n++] = &h->at[i];
     qsort(ret, n, sizeof *ret, event_known_by_time);
     return n;
-}
-
-static void expect_event(const struct index *x, const struct index_event *e,
-                         const struct event_known *k)
-{
-    struct index_symbol symbol;
-    struct index_kind kind;
-
-    assert_int_equal(e->time_ns, k->e.time_ns);
-    assert_int_equal(x->header.first + e->record, k->index);
-    assert_int_equal(e->slot, k->slot);
-    assert_int_equal(index_get_kind(x, e->kind, &kind), 0);
-    assert_int_equal(kind.type, k->e.type);
-    assert_int_equal(kind.source_bytes, strlen(k->source));
-    assert_memory_equal(kind.source, k->source, kind.source_bytes);
-    if (e->copy != NULL) {
-        uint8_t event[512], copy[COPY_EVENT_MAX];
-        size_t bytes = event_log_encode(event, &k->e);
-
-        assert_int_equal(copy_event(e->copy, e->time_ns, copy), bytes);
-        assert_memory_equal(copy, event, bytes);
-        assert_int_equal(e->copy->receive_delta_ns, k->slot); /* as event_log.c has it */
-    }
-    assert_int_equal(index_get_symbol(x, e->symbol, &symbol), 0);
-    assert_int_equal(symbol.name_bytes, strlen(k->symbol));
-    assert_memory_equal(symbol.name, k->symbol, symbol.name_bytes);
-}
-
-/* Events in the lists of symbols, without and with a copy. */
-static size_t copies[2];
-
-static void expect_events(const struct index *x, uint32_t row, const struct event_known *const *k,
-                          size_t n, struct sample_random *r)
-{
-    static struct index_cursor c;
-    const struct index_event *e;
-    uint64_t at = n == 0 ? START : k[sample_below(r, n)]->e.time_ns + sample_below(r, 2);
-    size_t from = 0;
-
-    assert_int_equal(index_cursor_open(&c, x, row, 0, false), 0);
-    for (size_t i = 0; i < n; i++) {
-        assert_int_equal(index_cursor_next(&c, &e), 1);
-        expect_event(x, e, k[i]);
-        assert_true(e->copy == NULL || row != INDEX_ALL);
-        copies[e->copy != NULL] += row != INDEX_ALL;
-    }
-    assert_int_equal(index_cursor_next(&c, &e), 0);
-    while (from < n && k[from]->e.time_ns < at)
-        from++;
-    assert_int_equal(index_cursor_open(&c, x, row, at, false), 0);
-    for (size_t i = from; i < n && i < from + 5; i++) {
-        assert_int_equal(index_cursor_next(&c, &e), 1);
-        expect_event(x, e, k[i]);
-    }
-    while (from < n && k[from]->e.time_ns == at)
-        from++;
-    assert_int_equal(index_cursor_open(&c, x, row, at, true), 0);
-    for (size_t i = from; i > 0; i--) {
-        assert_int_equal(index_cursor_next(&c, &e), 1);
-        expect_event(x, e, k[i - 1]);
-    }
-    assert_int_equal(index_cursor_next(&c, &e), 0);
 }
 
 static void expect_counts(const struct index *x, uint32_t row, const struct event_known *const *k,
@@ -198,7 +137,7 @@ static void expect_bars(const struct index *x, uint32_t row, const struct event_
 }
 
 static void expect_index(const struct event_history *h, const struct sealed_segment *s,
-                         const struct index *x, struct sample_random *r)
+                         const struct index *x)
 {
     const struct event_known **k = calloc(h->n, sizeof *k);
     size_t n = select_events(h, s, NULL, k), sum = 0;
@@ -207,7 +146,6 @@ static void expect_index(const struct event_history *h, const struct sealed_segm
     assert_int_equal(x->header.events, n);
     assert_int_equal(x->header.time_min, n ? k[0]->e.time_ns : 0);
     assert_int_equal(x->header.time_max, n ? k[n - 1]->e.time_ns : 0);
-    expect_events(x, INDEX_ALL, k, n, r);
     expect_counts(x, INDEX_ALL, k, n);
     for (uint32_t row = 1; row <= x->header.symbols; row++) {
         char name[INDEX_SYMBOL_BYTES + 1] = "";
@@ -220,7 +158,6 @@ static void expect_index(const struct event_history *h, const struct sealed_segm
         n = select_events(h, s, name, k);
         assert_int_equal(symbol.events, n);
         sum += n;
-        expect_events(x, row, k, n, r);
         expect_counts(x, row, k, n);
         expect_bars(x, row, k, n);
     }
@@ -232,7 +169,6 @@ static void expect_index(const struct event_history *h, const struct sealed_segm
 static void an_index_has_what_its_segment_has(void **state)
 {
     struct event_history *h = *state;
-    struct sample_random r = { 5 };
 
     event_history_write(h, 1, 20000, 7);
     for (size_t i = 0; i < h->list.n; i++) {
@@ -240,17 +176,15 @@ static void an_index_has_what_its_segment_has(void **state)
 
         assert_int_equal(index_save(h->fd, &h->list.at[i], NULL), 0);
         assert_int_equal(index_open_valid(&x, h->fd, &h->list.at[i]), 0);
-        expect_index(h, &h->list.at[i], x, &r);
+        expect_index(h, &h->list.at[i], x);
         index_close(x);
         assert_int_equal(index_verify(h->fd, &h->list.at[i], NULL), 0);
     }
-    assert_true(copies[false] > 0 && copies[true] == 0); /* its stripes have the events */
 }
 
 static void many_symbols_share_pages(void **state)
 {
     struct event_history *h = *state;
-    struct sample_random r = { 6 };
     void *image;
     size_t bytes;
 
@@ -260,7 +194,7 @@ static void many_symbols_share_pages(void **state)
 
         assert_int_equal(index_make(h->fd, &h->list.at[i], NULL, &image, &bytes), 0);
         assert_int_equal(index_take(&x, image, bytes), 0);
-        expect_index(h, &h->list.at[i], x, &r);
+        expect_index(h, &h->list.at[i], x);
         index_close(x);
     }
 }
@@ -718,39 +652,120 @@ static void readers_at_any_places_share_the_right_scores(void **state)
     risk_close(held);
 }
 
-/* A query would hide a wrong reader, because it makes an index again that seems to be damaged. */
-static void indexes_of_earlier_versions_list_all_their_events(void **state)
+static void extract(const struct event_history *h, const char *archive, const char *files)
 {
-    static const char *const commits[] = {
-        [2] = "release-0.2", [3] = "format-index-3", [4] = "format-gaps"
-    };
-    static struct index_cursor c;
+    char command[800];
+
+    snprintf(command, sizeof command,
+             "tar -xJf tests/released/%s.tar.xz -C %s --strip-components=3 --wildcards '*/log/%s'",
+             archive, h->dir, files);
+    assert_int_equal(system(command), 0);
+}
+
+/* A query would hide a wrong reader, because it makes an index again that seems to be damaged. */
+static void indexes_of_earlier_versions_count_all_their_events(void **state)
+{
+    static const char *const archives[] = { [2] = "release-0.2/one",
+                                            [3] = "format-index-3/one",
+                                            [4] = "format-gaps/one",
+                                            [5] = "format-table/one" };
     struct event_history *h = *state;
 
     event_history_write(h, 1, 10, 1); /* for its directory */
     for (unsigned version = 2; version < INDEX_VERSION; version++) {
-        uint64_t events[2] = { 0 }, sum[2] = { 0 };
-        const struct index_event *e;
-        char command[800];
+        uint64_t events[2] = { 0 };
+        struct index_symbol symbol;
+        struct index_count count;
+        struct index_list l;
         struct index *x;
 
-        snprintf(command, sizeof command,
-                 "tar -xJf tests/released/%s/one.tar.xz -C %s --strip-components=3 --wildcards "
-                 "'*/log/*1-*00001.idx'",
-                 commits[version], h->dir);
-        assert_int_equal(system(command), 0);
+        extract(h, archives[version], "*1-*00001.idx");
         assert_int_equal(index_open(&x, h->fd, 1, 1), 0);
         assert_int_equal(x->header.version, version);
+        assert_int_equal(index_walk(x), 0);
         for (uint32_t row = 0; row <= x->header.symbols; row++) {
-            assert_int_equal(index_cursor_open(&c, x, row, 0, false), 0);
-            for (; index_cursor_next(&c, &e) == 1; events[row != INDEX_ALL]++)
-                sum[row != INDEX_ALL] +=
-                    e->time_ns * (e->record + 1) * (e->slot + 1) + (uint64_t)e->kind * e->symbol;
+            assert_int_equal(index_get_symbol(x, row, &symbol), 0);
+            assert_int_equal(symbol.stripes, UINT64_MAX);
+            assert_int_equal(index_counts_open(&l, x, row), 0);
+            while (index_counts_next(&l, &count) == 1)
+                events[row != INDEX_ALL] += count.events;
         }
         assert_true(events[0] > 100 && events[0] == x->header.events && events[1] == events[0]);
-        assert_int_equal(sum[0], sum[1]);
         index_close(x);
     }
+}
+
+/* --- the stripes of a symbol ------------------------------------------------------------------ */
+
+#define STRIPE_EVENTS 32768u
+
+/* Returns a bit for each stripe that a query for these symbols lists. */
+static unsigned listed_stripes(struct parts *p, const char *symbol, const char *other)
+{
+    struct query q = { .symbols = other != NULL ? 2 : 1, .to_ns = UINT64_MAX, .last = UINT64_MAX };
+    struct query_result result = { 0 };
+    unsigned listed = 0;
+    struct run run;
+
+    strcpy(q.symbol[0].text, symbol);
+    strcpy(q.symbol[1].text, other ?: "");
+    assert_int_equal(run_begin(&run, p, &q, &result), 0);
+    for (size_t i = 0; i < run.list.n; i++) {
+        struct part_list stripes;
+
+        assert_int_equal(stripes_list(&run, run.list.at[i], &stripes), 0);
+        for (size_t k = 0; k < stripes.n; k++)
+            listed |= 1u << (stripes.at[k]->time_min - START) / STRIPE_EVENTS;
+        parts_put(&stripes);
+    }
+    run_end(&run);
+    return listed;
+}
+
+static void expect_listed_stripes(const struct event_history *h)
+{
+    struct parts *p;
+
+    assert_int_equal(parts_open(&p, h->dir, false), 0);
+    assert_int_equal(listed_stripes(p, "BUSY", NULL), 0b111);
+    assert_int_equal(listed_stripes(p, "LAST", NULL), 0b001);
+    assert_int_equal(listed_stripes(p, "FIRST", NULL), 0b110);
+    assert_int_equal(listed_stripes(p, "LAST", "END"), 0b101);
+    assert_int_equal(listed_stripes(p, "NONE", NULL), 0);
+    parts_close(p);
+}
+
+/* The rare symbols have the events at the stripes' edges. */
+static void a_query_lists_only_the_stripes_that_have_its_symbols(void **state)
+{
+    struct event_history *h = *state;
+    struct event_log l;
+
+    event_log_open(&l, h->dir, 16u << 20);
+    for (unsigned i = 0; i < 2 * STRIPE_EVENTS + 1024; i++) {
+        const char *symbol = i == STRIPE_EVENTS - 1            ? "LAST"
+                             : i > 0 && i % STRIPE_EVENTS == 0 ? "FIRST"
+                             : i == 2 * STRIPE_EVENTS + 1023   ? "END"
+                                                               : "BUSY";
+
+        event_log_add(
+            &l, &(struct event_log_event){
+                    .type = 1, .source = "s", .id = "x", .symbol = symbol, .time_ns = START + i });
+        if (i % 128 == 127)
+            event_log_flush(&l);
+    }
+    event_log_close(&l);
+    expect_listed_stripes(h); /* in the runs of the open end */
+    event_log_open(&l, h->dir, 16u << 20);
+    event_log_seal(&l);
+    event_log_add(&l, &(struct event_log_event){ .source = "s", .id = "y", .symbol = "NEXT" });
+    event_log_close(&l);
+    expect_listed_stripes(h); /* in an index in memory */
+    h->fd = open(h->dir, O_RDONLY | O_DIRECTORY);
+    assert_int_equal(sealed_list_read(&h->list, h->fd), 0);
+    assert_int_equal(h->list.n, 1);
+    assert_int_equal(index_save(h->fd, h->list.at, NULL), 0);
+    expect_listed_stripes(h);
 }
 
 int main(void)
@@ -758,7 +773,8 @@ int main(void)
 #define INDEX_TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
     const struct CMUnitTest tests[] = {
         INDEX_TEST(an_index_has_what_its_segment_has),
-        INDEX_TEST(indexes_of_earlier_versions_list_all_their_events),
+        INDEX_TEST(indexes_of_earlier_versions_count_all_their_events),
+        INDEX_TEST(a_query_lists_only_the_stripes_that_have_its_symbols),
         INDEX_TEST(many_symbols_share_pages),
         INDEX_TEST(a_walk_over_all_symbols_keeps_its_pages),
         INDEX_TEST(a_failure_at_any_step_leaves_no_index_or_a_whole_one),

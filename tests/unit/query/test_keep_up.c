@@ -14,8 +14,10 @@
 
 #include "base/job/budget.h"
 #include "query/engine/keep_up.h"
+#include "query/engine/share_lag.h"
 #include "query/index/handover.h"
 #include "query/index/make.h"
+#include "query/index/stripes.h"
 #include "tests/lib/query_model.h"
 
 /* Hides or shows segment i. The open end follows the sealed ones. */
@@ -31,15 +33,19 @@ static void set_visible(const struct event_history *h, size_t i, bool is_visible
                      0);
 }
 
-static void query_up_to(struct rig *r, uint64_t last)
+/* Returns the number of parts. */
+static size_t query_up_to(struct rig *r, uint64_t last)
 {
     struct part_list list;
+    size_t n;
 
     assert_int_equal(parts_get(r->parts, last, &list), 0);
     for (size_t i = 0; i < list.n; i++)
         assert_int_equal(list.at[i]->first, i > 0 ? list.at[i - 1]->next : 1);
     assert_true(list.at[list.n - 1]->next > last);
+    n = list.n;
     parts_put(&list);
+    return n;
 }
 
 /* Leaves only the first segment, and begins with a user's query. */
@@ -139,6 +145,31 @@ static void offers_stay_exact_if_the_watch_is_interrupted(void **state)
     assert_in_range(check_offers(r->h), r->h->list.n / 2, r->h->list.n - 1);
 }
 
+/* So their stripes need not be transcoded again. */
+static void runs_serve_a_sealed_segment_until_it_has_an_index_file(void **state)
+{
+    struct rig *r = *state;
+    struct part_list before, after;
+
+    model_write_history(r, 6);
+    const struct sealed_segment *s = r->h->list.at;
+
+    begin_watching(r);
+    assert_int_equal(parts_get(r->parts, 1, &before), 0);
+    set_visible(r->h, 1, true);
+    assert_int_equal(parts_get(r->parts, s->next, &after), 0);
+    assert_ptr_equal(after.at[0], before.at[0]);
+    assert_true(after.at[0]->next < s->next && handover_bytes() > 0);
+    parts_put(&before);
+    parts_put(&after);
+    assert_int_equal(index_save(r->h->fd, s, NULL), 0);
+    parts_look_again(r->parts);
+    assert_int_equal(parts_get(r->parts, s->next, &after), 0);
+    assert_true(part_has_file(after.at[0]) && after.at[0]->next == s->next);
+    assert_int_equal(handover_bytes(), 0);
+    parts_put(&after);
+}
+
 static void the_nodes_own_query_offers_its_indexes_and_leaves_no_claim(void **state)
 {
     struct rig *r = *state;
@@ -175,21 +206,27 @@ static void a_failover_ends_the_offers_and_a_borrowed_index_stays_valid(void **s
 }
 
 /* Builds an index of the run's records from the log, and compares every byte. */
-static void check_run(const struct part *run, struct sealed_walk *w, struct risk *risk)
+static void check_run(const struct part *run, struct sealed_walk *w, struct risk *risk,
+                      struct index_filling *filling)
 {
     struct log_record record;
-    struct index_build *b;
+    struct index_build *b = NULL;
     const void *payload;
     uint64_t offset;
     size_t bytes;
     void *image;
 
-    assert_int_equal(index_build_open(&b, run->segment.epoch, run->first), 0);
+    assert_int_equal(index_build_begin(&b, run->segment.epoch, run->first), 0);
     while (w->index < run->next) {
         assert_int_equal(sealed_walk_next(w, &record, &payload, &offset), 1);
         assert_int_equal(index_build_add_scoring(b, &record, payload, offset, risk), 0);
+        const struct block_header *block = payload;
+
+        if (index_fill(filling, record.type == LOG_EVENTS ? block->events : 0,
+                       record.payload_bytes))
+            assert_int_equal(w->index, run->next);
     }
-    assert_int_equal(index_build_end(b, w->digest, &image, &bytes), 0);
+    assert_int_equal(index_build_write(b, run->first, w->digest, &image, &bytes), 0);
     assert_int_equal(run->memory->header.pages * (size_t)INDEX_PAGE_BYTES, bytes);
     assert_memory_equal(run->memory->image, image, bytes);
     index_build_close(b);
@@ -231,31 +268,67 @@ static void runs_and_their_merges_equal_indexes_that_are_built_from_the_log(void
     struct rig *r = *state;
     struct part_list list;
     struct sealed_walk w;
+    struct index_filling filling = { 0 };
     struct risk *risk;
     uint64_t last;
 
     last = write_large_segment(r->h);
     begin_watching(r);
     for (uint64_t i = 2; i < last / 4; i++) {
-        query_up_to(r, i);
+        assert_in_range(query_up_to(r, i), 1, 16);
         if (i == 12) { /* the next merge has to read the log */
             assert_true(parts_unwatch(r->parts));
             parts_watch(r->parts);
         }
     }
     assert_int_equal(parts_get(r->parts, last, &list), 0);
-    assert_in_range(list.n, 3, 16);
     assert_int_equal(sealed_walk_open(&w, r->h->fd, &r->h->list.tail, true), 0);
     w.segment.next = last + 1;
     assert_int_equal(risk_open(&risk, 1, NULL), 0);
     for (size_t i = 0; i < list.n; i++) {
-        assert_true(list.at[i]->events <= 65536);
-        check_run(list.at[i], &w, risk);
+        assert_int_equal(filling.stripe, i); /* each full stripe is one run */
+        check_run(list.at[i], &w, risk, &filling);
     }
+    assert_true(filling.stripe == 3 && list.n == 4);
     assert_int_equal(w.index, last + 1);
     risk_close(risk);
     sealed_walk_close(&w);
     parts_put(&list);
+}
+
+/* Half of the segments have index files. */
+static void a_shares_lag_has_its_later_events_and_the_time_of_the_first(void **state)
+{
+    struct rig *r = *state;
+    struct backlog b;
+
+    model_write_history(r, 7);
+    for (size_t i = 0; i < r->h->list.n / 2; i++)
+        assert_int_equal(index_save(r->h->fd, &r->h->list.at[i], NULL), 0);
+    assert_int_equal(parts_open(&r->parts, r->h->dir, false), 0);
+    assert_int_equal(backlog_open(&b, r->parts, UINT64_MAX), 0);
+    for (size_t from = 0; from < r->h->n; from += 397) {
+        struct share_lags l = { .shares = 3,
+                                .deadline_ns = UINT64_MAX,
+                                .exact_until_ns = UINT64_MAX };
+        struct share_lag wanted[3] = { 0 };
+
+        for (uint32_t k = 0; k < l.shares; k++) {
+            const struct event_known *e = &r->h->at[(from + k * 150) % r->h->n];
+
+            l.at[k] = (struct ingestion_id){ .index = e->index, .slot = e->slot };
+            while (++e < r->h->at + r->h->n) {
+                if (hash_symbol(e->symbol, strlen(e->symbol)) % l.shares != k)
+                    continue;
+                wanted[k].events++;
+                wanted[k].since_ns = wanted[k].since_ns ?: model_record_ns(e->index);
+            }
+        }
+        assert_int_equal(share_lag_count(&b, &l), 0);
+        assert_int_equal(l.estimated, 0);
+        assert_memory_equal(l.of, wanted, sizeof wanted);
+    }
+    backlog_close(&b);
 }
 
 static uint64_t measure_nothing(void) { return 0; }
@@ -312,9 +385,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         KEEP_UP_TEST(each_event_is_decoded_once_and_not_by_a_query),
         KEEP_UP_TEST(offers_stay_exact_if_the_watch_is_interrupted),
+        KEEP_UP_TEST(runs_serve_a_sealed_segment_until_it_has_an_index_file),
         KEEP_UP_TEST(the_nodes_own_query_offers_its_indexes_and_leaves_no_claim),
         KEEP_UP_TEST(a_failover_ends_the_offers_and_a_borrowed_index_stays_valid),
         KEEP_UP_TEST(runs_and_their_merges_equal_indexes_that_are_built_from_the_log),
+        KEEP_UP_TEST(a_shares_lag_has_its_later_events_and_the_time_of_the_first),
         KEEP_UP_TEST(a_tight_node_makes_exact_runs),
         KEEP_UP_TEST(a_query_without_memory_needs_only_the_indexes_up_to_its_end),
     };

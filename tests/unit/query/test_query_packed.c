@@ -20,11 +20,13 @@
 #include "cluster/disk/base.h"
 #include "cluster/log/segment.h"
 #include "cluster/snapshot/checkpoint.h"
+#include "cluster/pack/pack.h"
 #include "query/index/format/fields.h"
 #include "query/index/indexer.h"
 #include "query/index/make.h"
 #include "query/engine/share_lag.h"
 #include "query/engine/fetch.h"
+#include "query/engine/packs.h"
 #include "event/event_view.h"
 #include "query/engine/query.h"
 #include "tests/lib/archive_rig.h"
@@ -145,23 +147,21 @@ static void a_segment_of_several_frames_is_like_one(void **state)
 {
     struct rig *r = *state;
     struct sample_random s = { 7 };
-    struct frame_reader reader;
-    struct part_list frames;
+    struct sealed_pack p;
 
     r->h->per_segment = UINT32_MAX;
     model_write_history(r, 7);
     pack(r, 0, 0, SEALED_PACKED);
-    reader = (struct frame_reader){ .dir = r->h->fd };
-    assert_int_equal(frames_list(&reader, r->h->list.at, 1, UINT64_MAX, &frames), 0);
-    assert_true(frames.n > 1);
-    parts_put(&frames);
+    assert_int_equal(sealed_pack_open(r->h->fd, r->h->list.at, true, &p), 0);
+    assert_true(p.segment->frames > 1);
+    sealed_pack_close(&p);
     assert_int_equal(parts_open(&r->parts, r->h->dir, true), 0);
     expect_times(r, &s);
     model_expect_all(r, &s, 15);
 }
 
-/* Late events make the times of nearly all frames overlap. */
-static void few_frames_are_open_however_many_overlap(void **state)
+/* Late events make the times of nearly all stripes overlap. */
+static void few_stripes_are_open_however_many_overlap(void **state)
 {
     struct query q = { .to_ns = UINT64_MAX, .last = UINT64_MAX };
     struct rig *r = *state;
@@ -171,24 +171,20 @@ static void few_frames_are_open_however_many_overlap(void **state)
 
     r->h->per_segment = 100;
     model_write_history(r, 4);
-    assert_true(r->h->list.n > 3 * QUERY_FRAMES_MAX);
+    assert_true(r->h->list.n > 96);
     pack(r, 0, r->h->list.n - 1, SEALED_PACKED);
     assert_int_equal(parts_open(&r->parts, r->h->dir, true), 0);
-    for (unsigned lists = 0; lists < 2; lists++) {
-        q.amendments = lists ? AMENDMENTS_TOO : AMENDMENTS_NONE; /* that needs indexes */
-        unpacked_set_limit(UNPACKED_BYTES_DEFAULT);
-        model_select_events(r, &q);
-        model_expect_events(r, &q, &s);
-        all = unpacked_bytes();
-        unpacked_set_limit(0);
-        r->at = r->cached_max = 0;
-        assert_int_equal(query_events(r->parts, &q, false, 0, (struct query_place){ 0 },
-                                      each_within_the_limit, r, &result),
-                         0);
-        assert_int_equal(r->at, r->n);
-        /* The open frames are the large ones. The pages of indexes make the sizes more alike. */
-        assert_in_range(r->cached_max, 1, lists ? all * 3 / 5 : all / 2 - 1);
-    }
+    unpacked_set_limit(UNPACKED_BYTES_DEFAULT);
+    model_select_events(r, &q);
+    model_expect_events(r, &q, &s);
+    all = unpacked_bytes();
+    unpacked_set_limit(0);
+    r->at = r->cached_max = 0;
+    assert_int_equal(query_events(r->parts, &q, false, 0, (struct query_place){ 0 },
+                                  each_within_the_limit, r, &result),
+                     0);
+    assert_int_equal(r->at, r->n);
+    assert_in_range(r->cached_max, 1, all / 2 - 1);
 }
 
 static size_t heap_bytes(void)
@@ -269,18 +265,6 @@ static int each_of_symbol(void *arg, const struct event_out *event)
     return 0;
 }
 
-static uint64_t next_tenth_ns(void *arg, uint64_t time_ns)
-{
-    return time_ns + 9 - (time_ns - START) % 10;
-}
-
-static int each_tenth(void *count, const struct event_out *event)
-{
-    *(unsigned *)count += event->time_ns == next_tenth_ns(NULL, event->time_ns);
-    return 0;
-}
-
-/* A scan that wants most events of many frames gets lists in place of indexes. */
 static void a_long_scan_tells_symbols_with_the_same_hash_apart(void **state)
 {
     enum { FRAMES = 24, EACH = 8 };
@@ -289,7 +273,6 @@ static void a_long_scan_tells_symbols_with_the_same_hash_apart(void **state)
     struct rig *r = *state;
     struct query_result result;
     struct event_log l;
-    unsigned tenths = 0;
     uint64_t last;
     char id[8];
 
@@ -320,13 +303,6 @@ static void a_long_scan_tells_symbols_with_the_same_hash_apart(void **state)
                          0);
         assert_int_equal(result.events, FRAMES * EACH / 4 * (i % 2 ? 1 : 3));
     }
-    strcpy(q.symbol[0].text, symbol[0]);
-    q.needed_at = next_tenth_ns; /* most others are skipped */
-    assert_int_equal(query_events(r->parts, &q, false, 0, (struct query_place){ 0 }, each_tenth,
-                                  &tenths, &result),
-                     0);
-    assert_int_equal(tenths, FRAMES * EACH / 10);
-    assert_true(result.events < FRAMES * EACH / 4);
 }
 
 static void totals_need_no_bucket_and_events_say_that_it_is_away(void **state)
@@ -393,11 +369,11 @@ static void the_open_end_is_kept_after_an_error_before_it(void **state)
 
 static int each_long(void *arg, const struct event_out *event)
 {
-    assert_int_equal(event->event_bytes, 2 * COPY_BYTES_MAX);
+    assert_int_equal(event->event_bytes, 1024);
     return 0;
 }
 
-static void a_packed_event_without_a_copy_is_found_by_its_symbol(void **state)
+static void a_long_packed_event_is_found_by_its_symbol(void **state)
 {
     struct query q = { .symbols = 1, .to_ns = UINT64_MAX, .last = UINT64_MAX };
     struct rig *r = *state;
@@ -407,7 +383,7 @@ static void a_packed_event_without_a_copy_is_found_by_its_symbol(void **state)
     static uint8_t event[SAMPLE_BYTES_MAX];
     const size_t bytes =
         sample_event(event, sizeof event,
-                     &(struct sample){ .type = SAMPLE_CUSTOM, .bytes_exact = 2 * COPY_BYTES_MAX });
+                     &(struct sample){ .type = SAMPLE_CUSTOM, .bytes_exact = 1024 });
 
     index_fields_read(&f, event, (uint32_t)bytes);
     memcpy(q.symbol[0].text, f.symbol, f.symbol_bytes);
@@ -768,12 +744,12 @@ int main(void)
         QUERY_TEST(a_stub_is_one_entry_until_its_segments_are_needed),
         QUERY_TEST(a_segment_of_several_frames_is_like_one),
         QUERY_TEST(the_open_end_is_kept_after_an_error_before_it),
-        QUERY_TEST(few_frames_are_open_however_many_overlap),
+        QUERY_TEST(few_stripes_are_open_however_many_overlap),
         QUERY_TEST(a_reader_of_new_records_keeps_nothing_for_a_stub),
         QUERY_TEST(a_job_uses_the_parts_of_packs_that_queries_have),
         QUERY_TEST(a_long_scan_tells_symbols_with_the_same_hash_apart),
         QUERY_TEST(totals_need_no_bucket_and_events_say_that_it_is_away),
-        QUERY_TEST(a_packed_event_without_a_copy_is_found_by_its_symbol),
+        QUERY_TEST(a_long_packed_event_is_found_by_its_symbol),
         QUERY_TEST(packs_without_summaries_are_read_and_missing_ones_are_an_error),
         QUERY_TEST(a_pack_is_one_part_and_stays_when_the_open_end_is_packed),
         QUERY_TEST(retention_takes_the_first_segments_of_a_pack),

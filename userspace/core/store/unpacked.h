@@ -19,7 +19,6 @@
 enum unpacked_kind {
     UNPACKED_SUMMARY,
     UNPACKED_SCORES,
-    UNPACKED_FRAME,
     UNPACKED_STRIPE, /* its directory */
     UNPACKED_TRANSCODED,
     UNPACKED_FILTER,

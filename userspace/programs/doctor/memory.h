@@ -14,8 +14,8 @@
 #include "config/config.h"
 
 #define MEMORY_SENTENCE_BYTES 832
-/* Of a segment's bytes, while its index is made (query/index/build.h): events of 100 bytes take 2.3
- * to 2.9 times as much. */
+/* Of a segment's bytes, while its index is made (query/index/build.h). Events of 2,000 symbols take
+ * less than one; the rest is for segments in which most events have a symbol of their own. */
 #define MEMORY_INDEX_TIMES 3u
 
 struct memory_need {

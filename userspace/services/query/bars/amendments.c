@@ -545,7 +545,6 @@ static void finding_init(struct finding *f, const struct query *asked, uint64_t 
     q->types = 1;
     q->amendments = AMENDMENTS_ONLY;
     q->match = NULL;
-    q->frames = NULL;
     q->skips = NULL;
 }
 

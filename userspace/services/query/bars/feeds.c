@@ -202,53 +202,13 @@ static int note_index(void *arg, struct opened *o, uint64_t from_ns, uint64_t to
     return e;
 }
 
-static int note_scan(void *arg, struct scan *scan)
-{
-    struct surveying *s = arg;
-    int e = 0;
-
-    for (const struct scan_row *row = scan->row; e == 0 && row < scan->row + scan->rows; row++) {
-        const struct stripe_symbol *name = &scan->stripe->symbol[row->symbol];
-        struct event_out event;
-        struct index_fields f;
-        struct reporter by;
-
-        if (!wants_symbol(s, name->text, name->bytes) || (e = scan_event(scan, row, &event)) < 0)
-            continue;
-        index_fields_of(&f, &event);
-        const int64_t symbol = names_get(&s->feeds->symbols, 0, name->text, name->bytes);
-
-        e = symbol < 0 ? -ENOMEM
-                       : name_reporter(s->feeds, f.source, f.source_bytes,
-                                       traits_venue(f.trade.venue.at, f.trade.venue.bytes), &by);
-        e = e
-                ?: note(s->feeds, (uint32_t)symbol, by, (uint32_t)(row->time_ns / INDEX_MINUTE_NS),
-                        1);
-    }
-    return e;
-}
-
-static int note_stripes(void *arg, const struct part_list *stripes, uint64_t from_ns,
-                        uint64_t to_ns)
-{
-    struct surveying *s = arg;
-    const struct scan_wish wish = { .query = s->run->query,
-                                    .from_ns = from_ns,
-                                    .to_ns = to_ns,
-                                    .fields = EVENT_TOP_BIT(sluice_v1_Event_source_tag) |
-                                              EVENT_DETAIL_BIT(sluice_v1_Trade_venue_tag) };
-
-    return scans_visit(s->run, stripes, &wish, note_scan, s);
-}
-
 static int survey(void *arg, struct run *r)
 {
     struct surveying *s = arg;
 
     s->run = r;
     feeds_fini(s->feeds);
-    return run_aggregate(
-        r, &(struct aggregate){ .add = note_index, .add_stripes = note_stripes, .arg = s });
+    return run_aggregate(r, &(struct aggregate){ .add = note_index, .arg = s });
 }
 
 int feeds_survey(struct feeds *f, struct parts *p, const struct query *q, bool lists_shared,

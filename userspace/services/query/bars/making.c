@@ -282,7 +282,7 @@ static int contents_of(struct run *r, struct part *part)
     if (part->form != PART_SEGMENTS) {
         contents = contents_of_index(r, part);
     } else {
-        e = frames_list(&r->frames, &part->segment, part->first, UINT64_MAX, &segments);
+        e = run_list_segments(r, part, part->first, UINT64_MAX, &segments);
         contents = PART_SURVEYED;
         for (size_t i = 0; e >= 0 && i < segments.n; i++) {
             e = contents_of_index(r, segments.at[i]);

@@ -20,7 +20,7 @@
 #include "query/bars/dates.h"
 #include "query/bars/feeds.h"
 #include "query/bars/warnings.h"
-#include "query/engine/selection.h"
+#include "query/engine/opened.h"
 #include "query/index/format/traits.h"
 
 /* The fields of a trade, quote or stored bar, by their numbers. */

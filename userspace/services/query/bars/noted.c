@@ -148,7 +148,7 @@ int noted_get(struct run *r, struct part *segment, bool may_read, bool *may_hide
     const struct expiry *x = q->expiry;
     struct counted c = { .query = q };
     int e = opened_init(&c.segment, r, segment);
-    const bool has_expired = x != NULL && (e != 0 || c.segment.since != NULL);
+    const bool has_expired = x != NULL && (e != 0 || c.segment.has_expired);
     const uint64_t inputs[] = { MAX(q->first, segment->first), MIN(q->last, segment->next),
                                 has_expired ? x->first : 0,
                                 has_expired ? x->since_ns[sluice_v1_EventType_TRADE] : 0,

@@ -213,10 +213,10 @@ static int make(struct patching *p)
 {
     int e = mark_kinds(p);
 
-    if (e == 0 && (p->set.n > 0 || p->part->divisions > 0))
+    if (e == 0 && (p->set.n > 0 || p->part->dividing_n > 0))
         e = stripes_list(&p->making->run, p->part->part, &p->stripes);
-    for (uint32_t i = 0; e == 0 && i < p->part->divisions; i++)
-        e = mark_withdrawal(p, p->part->division[i].by);
+    for (uint32_t i = 0; e == 0 && i < p->part->dividing_n; i++)
+        e = mark_withdrawal(p, p->part->dividing[i]);
     if (e == 0 || e == -E2BIG)
         e = list_marked(p, e == -E2BIG);
     if (e == 0 && p->patch->n > 0)

@@ -60,7 +60,7 @@ static int list_segments(struct run *r, const struct part_list *parts, enum part
         if (e <= 0 || run_leaves_out(r, part))
             continue;
         if (part->form == PART_SEGMENTS) {
-            e = frames_list_segments(&r->frames, &part->segment, part->first, part->next, &inner)
+            e = run_list_segments(r, part, part->first, part->next, &inner)
                     ?: list_segments(r, &inner, contents, ret, room);
             parts_put(&inner);
         } else if (ALLOC_GROW(ret->at, *room, ret->n + 1)) {

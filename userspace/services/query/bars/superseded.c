@@ -277,7 +277,6 @@ int superseded_drop(struct parts *p, const struct query *asked, struct query_res
     q.types = 1;
     q.amendments = AMENDMENTS_TOO;
     q.match = NULL;
-    q.frames = NULL;
     q.expiry = NULL; /* the notes hold for all times */
     e = search_run(p, &q, result, find_suspects, &s);
     names_fini(&s.keys);

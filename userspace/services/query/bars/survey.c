@@ -201,7 +201,7 @@ static int take_old_index(struct surveying *y)
     const int e = making_conditions(m);
 
     y->common.may_be_refused = true;
-    if (e != -ERESTART && part_has_frames(y->part->part) && m->periods.length_s % 60 == 0 &&
+    if (e != -ERESTART && part_is_packed(y->part->part) && m->periods.length_s % 60 == 0 &&
         !m->request->bar_vwap && m->request->bar_conditions[0] == '\0' && m->query.match == NULL)
         y->common.warnings |= 1u << BARS_UNCHECKED;
     return e == -ERESTART ? 0 : MIN(e, 0);

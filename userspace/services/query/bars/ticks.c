@@ -279,7 +279,7 @@ static int check_traits(struct adding *a, const struct opened *o, bool *ret)
     if (a->has_traits)
         return row_kinds_open(&a->kinds, m, o, m->query.from_ns, m->query.to_ns)
                    ?: row_kinds_suffice(&a->kinds, ret);
-    *ret = part_has_frames(o->part);
+    *ret = part_is_packed(o->part);
     if (o->part->segment.tier == SEALED_PACKED &&
         a->rechecked + o->part->events <= RECHECKED_EVENTS_MAX) {
         a->rechecked += o->part->events;
@@ -313,13 +313,13 @@ static int minutes_suffice(void *arg, const struct opened *o, bool *ret)
     struct adding *a = arg;
     struct making *m = a->making;
     const struct part *part = o->part;
-    bool needs_patch = o->divided != NULL;
+    bool needs_patch = o->dividing_n > 0;
     uint64_t trades = 0;
     struct index_kind kind;
     int e = 0;
 
     *ret = !opened_wants_any(o);
-    if (*ret || !a->minutes_suffice || (!part_has_frames(part) && o->index->header.version < 5) ||
+    if (*ret || !a->minutes_suffice || (!part_is_packed(part) && o->index->header.version < 5) ||
         bar_cover_meets(&m->stale, 0, part->time_min, part->time_max))
         return 0;
     for (uint32_t i = 0; i < o->index->header.kinds; i++) {
@@ -328,7 +328,7 @@ static int minutes_suffice(void *arg, const struct opened *o, bool *ret)
         if (kind.type != sluice_v1_EventType_TRADE)
             continue;
         if ((kind.flags & KIND_AMENDS) != 0) {
-            if (m->has_hidden_trades || part_has_frames(part))
+            if (m->has_hidden_trades || part_is_packed(part))
                 return 0;
             continue;
         }
@@ -361,35 +361,6 @@ static int add_minutes(void *arg, struct opened *o, uint64_t from_ns, uint64_t t
     return index_bars_open(&a->bars, o->index, INDEX_ALL) ?: making_rows(a->making, o, add_row, a);
 }
 
-static int scan_part(struct adding *a, struct part *part, uint64_t from_ns, uint64_t to_ns)
-{
-    struct part_list stripes = { 0 };
-    const int e = from_ns >= to_ns ? 0
-                                   : stripes_list(&a->making->run, part, &stripes)
-                                         ?: add_stripes(a, &stripes, from_ns, to_ns);
-
-    parts_put(&stripes);
-    return e;
-}
-
-static int add_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
-{
-    struct adding *a = arg;
-    const struct whole_minutes w = visible_minutes(o->part, from_ns, to_ns);
-    bool suffice = false;
-    int e = 0;
-
-    if (part_has_frames(o->part) || !opened_wants_any(o))
-        return add_minutes(a, o, from_ns, to_ns);
-    if (opened_is_whole(o, &a->making->query) && w.from_ns < w.to_ns)
-        e = minutes_suffice(a, o, &suffice);
-    if (e != 0 || !suffice)
-        return e ?: scan_part(a, o->part, from_ns, to_ns);
-    return add_minutes(a, o, w.from_ns, w.to_ns)
-               ?: scan_part(a, o->part, from_ns, w.from_ns)
-               ?: scan_part(a, o->part, w.to_ns, to_ns);
-}
-
 static int add_all(struct making *m, void *arg)
 {
     struct adding *a = arg;
@@ -399,7 +370,7 @@ static int add_all(struct making *m, void *arg)
     m->result->events = 0;
     bar_cover_merge(&m->stale);
     return run_aggregate(&m->run,
-                         &(struct aggregate){ add_part, minutes_suffice, arg, add_stripes });
+                         &(struct aggregate){ add_minutes, minutes_suffice, arg, add_stripes });
 }
 
 /* --- contested minutes ------------------------------------------------------------------------ */

@@ -1,98 +1,125 @@
 /*
- * aggregate.c - leads counts and bars through the parts. The whole minutes of a packed segment come
- * from its summary, which is on the node. Only the rest comes from its stripes or frames.
+ * aggregate.c - leads counts, bars and surveys through the segments. Whole minutes come from the
+ * totals of an index or a summary, which are on the node. Only the rest is scanned.
  */
 #include <errno.h>
+#include <string.h>
+#include <sys/param.h>
 
+#include "query/engine/records.h"
 #include "query/engine/stripes.h"
+#include "query/engine/visible.h"
+#include "query/index/build.h"
+#include "query/index/risk/risk.h"
 
-static int add_part(struct run *r, const struct aggregate *a, struct part *part, uint64_t from_ns,
-                    uint64_t to_ns)
-{
-    struct opened o;
-    int e = opened_init(&o, r, part);
-
-    if (e == 0)
-        e = opened_error(&o, r, a->add(a->arg, &o, from_ns, to_ns));
-    opened_fini(&o);
-    return e;
-}
-
-static int add_packed(struct run *r, const struct aggregate *a, struct part *part,
-                      uint64_t begin_ns, uint64_t end_ns);
-
-static int add_list(struct run *r, const struct aggregate *a, const struct part_list *list,
-                    uint64_t from_ns, uint64_t to_ns)
-{
-    int e = 0;
-
-    for (size_t i = 0; e == 0 && i < list->n; i++) {
-        struct part *part = list->at[i];
-
-        if (part->first <= r->query->last && part->next > r->query->first &&
-            part_overlaps(part, from_ns, to_ns) && !run_leaves_out(r, part))
-            e = (part_has_frames(part) ? add_packed : add_part)(r, a, part, from_ns, to_ns);
-    }
-    return e;
-}
-
-static int add_frames(struct run *r, const struct aggregate *a, struct part *part, uint64_t from_ns,
+static int scan_range(struct run *r, const struct aggregate *a, struct part *part, uint64_t from_ns,
                       uint64_t to_ns)
 {
-    struct part_list frames = { 0 };
-    int e;
+    struct part_list stripes;
 
-    if (from_ns >= to_ns || run_excludes(r, part))
+    if (!part_overlaps(part, from_ns, to_ns) || run_excludes(r, part))
         return 0;
-    e = a->add_stripes != NULL && part->form == PART_PACKED ? stripes_list(r, part, &frames) : 0;
-    if (e == 0 && frames.n > 0)
-        e = a->add_stripes(a->arg, &frames, from_ns, to_ns);
-    else if (e == 0)
-        e = frames_list(&r->frames, &part->segment, part->first, r->query->last, &frames)
-                ?: add_list(r, a, &frames, from_ns, to_ns);
-    parts_put(&frames);
+    const int e =
+        stripes_list(r, part, &stripes) ?: a->add_stripes(a->arg, &stripes, from_ns, to_ns);
+
+    parts_put(&stripes);
     return e;
 }
 
-static int add_packed(struct run *r, const struct aggregate *a, struct part *part,
-                      uint64_t begin_ns, uint64_t end_ns)
+/* Makes the totals of a packed segment that has no summary. The caller frees them. */
+static int make_totals(struct run *r, const struct part *part, struct index **ret)
 {
-    uint64_t from_ns = begin_ns, to_ns = end_ns;
+    struct record_reader reader = { .run = r };
+    uint8_t scores[BLOCK_EVENTS_MAX];
+    struct index_build *b = NULL;
+    size_t bytes;
+    void *image;
+    int e = index_build_begin(&b, part->segment.epoch, part->first);
+
+    memset(scores, RISK_UNKNOWN, sizeof scores);
+    for (uint64_t index = part->first; e == 0 && index < part->next; index++) {
+        struct log_record record;
+        const void *payload;
+
+        e = records_get(&reader, index, &record, &payload)
+                ?: index_build_add(b, &record, payload, 0, scores);
+    }
+    e = e ?: index_build_write(b, part->first, part->digest, &image, &bytes);
+    index_build_close(b);
+    record_reader_fini(&reader);
+    return e ?: index_take(ret, image, bytes);
+}
+
+static void free_index(void *x) { index_close(x); }
+
+static int open_made_totals(struct opened *o, struct run *r, struct part *part)
+{
+    const struct unpacked_key key = unpacked_key(part->first, part->digest, UNPACKED_SUMMARY,
+                                                 (uint32_t)(part->next - part->first));
+    struct index *x;
+    int e = 0;
+
+    if ((o->of.cached = unpacked_get(key)) == NULL && (e = make_totals(r, part, &x)) == 0)
+        o->of.cached = unpacked_add(key, x, x->header.pages * (size_t)INDEX_PAGE_BYTES, free_index);
+    if (o->of.cached == NULL)
+        return e ?: -ENOMEM;
+    o->index = o->of.index = o->of.cached->data;
+    return opened_judge(o, r);
+}
+
+static int add_segment(struct run *r, const struct aggregate *a, struct part *part)
+{
+    const struct query *q = r->query;
+    struct whole_minutes taken = { q->from_ns, q->to_ns };
     struct opened o;
     int e = opened_init(&o, r, part);
-    bool suffice = e == 0 && opened_is_whole(&o, r->query);
 
-    if (part->time_min < from_ns)
-        from_ns += (INDEX_MINUTE_NS - from_ns % INDEX_MINUTE_NS) % INDEX_MINUTE_NS;
-    if (part->time_max >= to_ns)
-        to_ns -= to_ns % INDEX_MINUTE_NS;
-    suffice = suffice && from_ns >= begin_ns && from_ns < to_ns;
-    if (suffice && a->totals_suffice != NULL)
-        e = a->totals_suffice(a->arg, &o, &suffice);
+    if (e == -ENODATA && a->add_stripes == NULL)
+        e = open_made_totals(&o, r, part);
+    bool suffice = e == 0;
+
+    if (suffice && a->totals_suffice != NULL) {
+        const struct whole_minutes whole = visible_minutes(part, q->from_ns, q->to_ns);
+
+        taken = (struct whole_minutes){ whole.from_ns ?: q->from_ns, MIN(whole.to_ns, q->to_ns) };
+        suffice = opened_is_whole(&o, q) && taken.from_ns < taken.to_ns;
+        e = suffice ? a->totals_suffice(a->arg, &o, &suffice) : 0;
+    }
     if (e == 0 && suffice)
-        e = a->add(a->arg, &o, from_ns, to_ns);
+        e = a->add(a->arg, &o, taken.from_ns, taken.to_ns);
+    e = opened_error(&o, r, e);
     opened_fini(&o);
-    if (e != 0 && e != -ENODATA)
+    if (e != 0 && (e != -ENODATA || a->add_stripes == NULL))
         return e;
     if (!suffice)
-        return add_frames(r, a, part, begin_ns, end_ns);
-    e = add_frames(r, a, part, begin_ns, from_ns);
-    return e == 0 ? add_frames(r, a, part, to_ns, end_ns) : e;
-}
-
-int run_aggregate(struct run *r, const struct aggregate *a)
-{
-    int e;
-
-    r->aggregates = true;
-    e = add_list(r, a, &r->list, r->query->from_ns, r->query->to_ns);
-    r->aggregates = false;
-    return e;
+        return scan_range(r, a, part, q->from_ns, q->to_ns);
+    return scan_range(r, a, part, q->from_ns, taken.from_ns)
+               ?: scan_range(r, a, part, taken.to_ns, q->to_ns);
 }
 
 int run_aggregate_part(struct run *r, const struct aggregate *a, struct part *part)
 {
-    const struct part_list one = { .at = &part, .n = 1 };
+    struct part_list segments;
 
-    return add_list(r, a, &one, r->query->from_ns, r->query->to_ns);
+    if (!run_wants(r, part) || run_leaves_out(r, part))
+        return 0;
+    if (part_is_segment(part))
+        return add_segment(r, a, part);
+    int e = run_list_segments(r, part, part->first, r->query->last, &segments);
+
+    for (size_t i = 0; e == 0 && i < segments.n; i++)
+        e = run_aggregate_part(r, a, segments.at[i]);
+    parts_put(&segments);
+    return e;
+}
+
+int run_aggregate(struct run *r, const struct aggregate *a)
+{
+    int e = 0;
+
+    r->aggregates = true;
+    for (size_t i = 0; e == 0 && i < r->list.n; i++)
+        e = run_aggregate_part(r, a, r->list.at[i]);
+    r->aggregates = false;
+    return e;
 }

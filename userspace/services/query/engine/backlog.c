@@ -7,7 +7,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "query/engine/frames.h"
+#include "query/engine/packs.h"
 #include "query/index/summary.h"
 
 /* A part whose index is open. */
@@ -23,7 +23,7 @@ static int look(struct looked *l, const struct backlog *b, size_t i)
 
     l->part = b->list.at[i];
     l->index = l->part->memory;
-    if (part_has_frames(l->part))
+    if (part_is_packed(l->part))
         return -ENODATA;
     if (l->index == NULL)
         e = index_open(&l->index, parts_dir(b->parts), l->part->segment.epoch,
@@ -104,9 +104,8 @@ static int add_up(struct backlog *b, size_t i)
 static int behind_in_pack(const struct backlog *b, size_t i, const struct ingestion_id *at,
                           struct behind *ret)
 {
-    struct frame_reader reader = { .dir = parts_dir(b->parts) };
     struct backlog pack = { .parts = b->parts };
-    int e = frames_list(&reader, &b->list.at[i]->segment, at->index, UINT64_MAX, &pack.list);
+    int e = packs_list(parts_dir(b->parts), b->list.at[i], at->index, UINT64_MAX, &pack.list, NULL);
 
     *ret = (struct behind){ 0 };
     if (e == 0)
@@ -140,7 +139,7 @@ static int find_since(const struct backlog *b, size_t i, uint64_t index, uint64_
         return e;
     }
     *ret_ns = b->list.at[i]->first_record_ns;
-    if (part_has_frames(b->list.at[i]))
+    if (part_is_packed(b->list.at[i]))
         return 0;
     e = look(&l, b, i);
     if (index < l.part->first)
@@ -213,7 +212,7 @@ int backlog_behind(struct backlog *b, const struct ingestion_id *at, struct behi
         e = behind_in_pack(b, i++, at, ret);
         ret->events += b->sum[whole].events;
         ret->bytes += b->sum[whole].bytes;
-    } else if (inside && part_has_frames(b->list.at[i])) {
+    } else if (inside && part_is_packed(b->list.at[i])) {
         e = add_packed(b, b->list.at[i], at, ret, &rest);
         i += !rest;
     } else if (inside) {

@@ -363,8 +363,8 @@ static int cache_counts(struct counting *c, struct opened *o, struct whole_minut
     if (own == NULL)
         return -ENOMEM;
     c->groups = (struct groups){ 0 };
-    e = o->divided != NULL ? scan_part(c, o->part, minutes.from_ns, minutes.to_ns)
-                           : count_totals(c, o, minutes);
+    e = o->dividing_n > 0 ? scan_part(c, o->part, minutes.from_ns, minutes.to_ns)
+                          : count_totals(c, o, minutes);
     *own = c->groups;
     c->groups = all;
     c->run.result->events = events;
@@ -399,18 +399,21 @@ static int count_cached(struct counting *c, struct opened *o, struct whole_minut
 
 static int count_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
 {
-    const struct whole_minutes minutes = visible_minutes(o->part, from_ns, to_ns);
     struct counting *c = arg;
     const bool is_masked = o->kinds != NULL && withdrawn_meets(query_withdrawn(c->run.query),
                                                                o->part->first, o->part->next - 1);
-    int e = opened_wants_any(o) ? query_has_row(c->run.query, o->index) : 0;
+    const int e = opened_wants_any(o) ? query_has_row(c->run.query, o->index) : 0;
 
     if (e <= 0)
         return e;
-    if (!opened_is_whole(o, c->run.query) || minutes.from_ns >= minutes.to_ns)
-        return scan_part(c, o->part, from_ns, to_ns);
-    e = (o->divided != NULL || is_masked ? count_cached : count_totals)(c, o, minutes);
-    return e ?: scan_part(c, o->part, from_ns, minutes.from_ns) ?: scan_part(c, o->part, minutes.to_ns, to_ns);
+    return (o->dividing_n > 0 || is_masked ? count_cached : count_totals)(
+        c, o, visible_minutes(o->part, from_ns, to_ns));
+}
+
+static int totals_suffice(void *arg, const struct opened *o, bool *ret)
+{
+    *ret = true;
+    return 0;
 }
 
 /* --- the whole -------------------------------------------------------------------------------- */
@@ -479,9 +482,10 @@ int query_counts_together(struct parts *p, const struct query *q, size_t queries
         e = run_begin(&c->run, p, q, ret);
         for (size_t i = 0; e == 0 && i < queries; i++) {
             c->run.query = &q[i];
-            e = run_aggregate(
-                &c->run,
-                &(struct aggregate){ .add = count_part, .arg = c, .add_stripes = count_stripes });
+            e = run_aggregate(&c->run, &(struct aggregate){ .add = count_part,
+                                                            .totals_suffice = totals_suffice,
+                                                            .arg = c,
+                                                            .add_stripes = count_stripes });
         }
         *ret_groups = NULL;
         *ret_n = 0;

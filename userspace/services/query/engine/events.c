@@ -32,15 +32,11 @@ struct stream {
 
 struct merge {
     struct run run;
-    bool is_running;
-    struct parts *parts;
-    const struct query *query;
     struct query_reader *to;
-    struct query_result *result;
-    struct scans *scans, own_scans;
+    struct scans *scans;
     bool newest_first;
     bool has_used_up_a_scan;
-    uint64_t from_ns, to_ns, until_ns;
+    uint64_t from_ns, to_ns;
     struct query_place after; /* the last event that it has dealt with */
     uint64_t after_ns;
     struct stream *heap;
@@ -147,10 +143,8 @@ static int divide_part(struct merge *m, struct part *part)
 
     if (run_leaves_out(&m->run, part) || run_excludes(&m->run, part))
         return 0;
-    e = part->form == PART_INDEXED || part->form == PART_PACKED
-            ? stripes_list(&m->run, part, &smaller)
-            : frames_list_segments(&m->run.frames, &part->segment, part->first, part->next,
-                                   &smaller);
+    e = part_is_segment(part) ? stripes_list(&m->run, part, &smaller)
+                              : run_list_segments(&m->run, part, part->first, part->next, &smaller);
     e = e ?: push_parts(m, &smaller);
     parts_put(&smaller);
     return e;
@@ -171,7 +165,7 @@ static struct scan_wish wish_of(const struct merge *m)
                                : m->to->needs_unmatched                       ? ROW_HAS_TRADE_ID
                                                                               : 0,
                                .needs_places = true,
-                               .vector_fields = m->to->vectors != NULL && m->query->types == 1
+                               .vector_fields = m->to->vectors != NULL && m->run.query->types == 1
                                                     ? m->to->fields
                                                     : 0 };
 }
@@ -284,36 +278,18 @@ static uint32_t count_leading(const struct merge *m)
     if (q->events_read_max > m->run.result->events_read)
         n = (uint32_t)MIN(n, q->events_read_max - m->run.result->events_read);
     s.time_ns = row[n - 1].time_ns;
-    if (s.time_ns < m->until_ns && (second == NULL || is_before(m, &s, second)))
+    if (second == NULL || is_before(m, &s, second))
         return n;
     for (; leading < n; leading++) {
         s.time_ns = row[leading].time_ns;
-        if (s.time_ns >= m->until_ns || (second != NULL && !is_before(m, &s, second)))
+        if (!is_before(m, &s, second))
             break;
     }
     return leading;
 }
 
-/* Gives only the rows of the last timestamp before each moment at which one symbol's last event is
- * needed. */
-static int give_needed(struct merge *m, struct scan *scan, const struct scan_row *row, uint32_t n)
-{
-    const struct query *q = m->run.query;
-    int e = 0;
-
-    for (uint32_t first = 0, end; e == 0 && first < n; first = end) {
-        const uint64_t until_ns = q->needed_at(q->needed_arg, row[first].time_ns);
-
-        for (end = first + 1; end < n && row[end].time_ns <= until_ns; end++)
-            first = row[end].time_ns > row[first].time_ns ? end : first;
-        e = scan_give(scan, row + first, end - first, m->to);
-    }
-    return e;
-}
-
 static int give_rows(struct merge *m)
 {
-    const struct query *q = m->run.query;
     struct stream *s = m->heap;
     struct scan *scan = s->scan;
     const struct scan_row *row = scan->row + s->row;
@@ -323,9 +299,8 @@ static int give_rows(struct merge *m)
     if (e != 0)
         return e;
     scan->given = row;
-    e = m->to->rows != NULL                       ? m->to->rows(m->to->arg, scan, row, n)
-        : q->needed_at != NULL && q->symbols == 1 ? give_needed(m, scan, row, n)
-                                                  : scan_give(scan, row, n, m->to);
+    e = m->to->rows != NULL ? m->to->rows(m->to->arg, scan, row, n)
+                            : scan_give(scan, row, n, m->to);
     row = e == 0 ? row + n - 1 : scan->given;
     m->after = scan_place(scan, row);
     m->after_ns = row->time_ns;
@@ -347,37 +322,86 @@ static int give_rows(struct merge *m)
 
 /* --- the merge -------------------------------------------------------------------------------- */
 
-static int take_time(void *arg, const struct event_out *event)
+static int take_time(void *merge, struct scan *s)
 {
-    *(uint64_t *)arg = event->time_ns;
+    struct merge *m = merge;
+
+    for (const struct scan_row *row = s->row; row < s->row + s->rows; row++) {
+        const struct query_place at = scan_place(s, row);
+
+        if (at.slot == m->after.slot && (m->after.epoch == 0 || m->after.epoch == at.epoch)) {
+            m->after_ns = row->time_ns;
+            return 1;
+        }
+    }
     return 0;
 }
 
-/* Begins after the event that the query continues after. */
+/* Scans the record of m->after for that event. Returns 1, 0 or an error. */
+static int scan_for_after(struct merge *m, struct part *segment, const struct query *q)
+{
+    const struct scan_wish w = { .query = q, .to_ns = UINT64_MAX, .needs_places = true };
+    const struct query *asked = m->run.query;
+    struct query_result *result = m->run.result;
+
+    m->run.query = q;
+    m->run.result = &(struct query_result){ 0 };
+    const int e = scans_visit_part(&m->run, segment, &w, take_time, m);
+
+    m->run.query = asked;
+    m->run.result = result;
+    return e;
+}
+
+/* Finds the time of the event that the query continues after. That is nearly always one of the
+ * query's symbols and types, but it may have expired, or be withdrawn. */
 static int find_after(struct merge *m)
 {
     const struct query_place *last = &m->scans->last;
+    struct query q = *m->run.query;
+    struct part *segment;
 
-    if (m->after.index == 0)
-        return 0;
     m->after_ns = m->scans->last_ns;
-    return last->index == m->after.index && last->slot == m->after.slot
-               ? 0
-               : run_event_at(&m->run, m->after, take_time, &m->after_ns);
+    if (m->after.index == 0 || (last->index == m->after.index && last->slot == m->after.slot))
+        return 0;
+    int e = run_segment_at(&m->run, m->after.index, &segment);
+
+    if (e < 0)
+        return e;
+    q.first = q.last = m->after.index;
+    q.from_ns = q.deadline_ns = q.events_read_max = q.sources = 0;
+    q.to_ns = UINT64_MAX;
+    q.amendments = AMENDMENTS_TOO;
+    q.expiry = NULL;
+    q.match = NULL;
+    if ((e = scan_for_after(m, segment, &q)) == 0 && q.symbols + q.types > 0) {
+        q.symbols = q.types = 0;
+        e = scan_for_after(m, segment, &q);
+    }
+    parts_put_one(segment);
+    return e == 0 ? -ENOENT : MIN(e, 0);
 }
 
-static bool is_due(const struct merge *m)
+static int merge_parts(struct merge *m)
 {
-    return m->n > 0 && (m->heap[0].time_ns < m->until_ns || m->until_ns == UINT64_MAX);
-}
+    int e = find_after(m);
 
-/* Makes the next event the first one in the heap. Returns 0, also if none is due, or 1 or 2 if the
- * query is over. */
-static int open_parts(struct merge *m)
-{
-    int e = 0;
+    if (e < 0)
+        return e;
+    narrow_to_after(m);
+    e = push_parts(m, &m->run.list);
+    /* A later page still tells of a hole that an earlier one has passed. */
+    for (size_t i = 0; e == 0 && m->after.index != 0 && i < m->run.list.n; i++) {
+        struct part *part = m->run.list.at[i];
 
-    while (e == 0 && is_due(m) && m->heap[0].scan == NULL) {
+        if (run_wants(&m->run, part) && !part_overlaps(part, m->from_ns, m->to_ns))
+            (void)run_leaves_out(&m->run, part);
+    }
+    while (e == 0 && m->n > 0) {
+        if (m->heap[0].scan != NULL) {
+            e = give_rows(m);
+            continue;
+        }
         const struct stream s = pop(m);
 
         e = (s.part->form == PART_STRIPE ? open_stripe : divide_part)(m, s.part);
@@ -386,104 +410,37 @@ static int open_parts(struct merge *m)
     return e;
 }
 
-static void end_streams(struct merge *m)
-{
-    while (m->n > 0)
-        end_stream(m, m->heap[--m->n]);
-    assert(m->open_scans == 0);
-}
-
-static int begin_run(struct merge *m)
-{
-    int e = run_begin(&m->run, m->parts, m->query, m->result);
-
-    m->is_running = true;
-    if ((e = e ?: find_after(m)) == 0) {
-        narrow_to_after(m);
-        e = push_parts(m, &m->run.list);
-    }
-    /* A later page still tells of a hole that an earlier one has passed. */
-    for (size_t i = 0; e == 0 && m->after.index != 0 && i < m->run.list.n; i++) {
-        struct part *part = m->run.list.at[i];
-
-        if (run_wants(&m->run, part) && !part_overlaps(part, m->from_ns, m->to_ns))
-            (void)run_leaves_out(&m->run, part);
-    }
-    return e;
-}
-
-/* Returns whether another run is worth a try, which goes on after m->after. */
-static bool end_run(struct merge *m, int *e)
-{
-    end_streams(m);
-    scans_rest(m->scans, &m->run, *e == 0 && m->scans != &m->own_scans);
-    run_end(&m->run);
-    m->is_running = false;
-    m->scans->last = *e == 0 ? m->after : (struct query_place){ 0 };
-    m->scans->last_ns = m->after_ns;
-    return run_again(&m->run, e);
-}
-
-int merge_open(struct merge **ret, struct parts *p, const struct query *q, struct query_reader *to,
-               struct query_result *result)
-{
-    struct merge *m = malloc(sizeof *m);
-
-    assert(q->from_ns < q->to_ns);
-    *result = (struct query_result){ 0 };
-    if (to->scans != NULL && *to->scans == NULL)
-        *to->scans = calloc(1, sizeof **to->scans);
-    if (m == NULL || (to->scans != NULL && *to->scans == NULL)) {
-        free(m);
-        return -ENOMEM;
-    }
-    *m = (struct merge){ .parts = p,
-                         .query = q,
-                         .to = to,
-                         .result = result,
-                         .scans = to->scans != NULL ? *to->scans : &m->own_scans,
-                         .newest_first = to->newest_first,
-                         .from_ns = q->from_ns,
-                         .to_ns = q->to_ns,
-                         .after = to->after };
-    *ret = m;
-    return 0;
-}
-
-int merge_until(struct merge *m, uint64_t until_ns)
-{
-    int e;
-
-    assert(until_ns == UINT64_MAX || !m->newest_first);
-    m->until_ns = until_ns;
-    do {
-        e = m->is_running ? 0 : begin_run(m);
-        while (e == 0 && (e = open_parts(m)) == 0 && is_due(m))
-            e = give_rows(m);
-        e = run_result(&m->run, e);
-    } while (e < 0 && end_run(m, &e));
-    m->result->events = m->to->given;
-    return e;
-}
-
-void merge_close(struct merge *m)
-{
-    if (m == NULL)
-        return;
-    if (m->is_running)
-        (void)end_run(m, &(int){ 0 });
-    scans_fini(&m->own_scans);
-    free(m->heap);
-    free(m);
-}
-
+/* Another run goes on after the last event that was given. */
 int query_read(struct parts *p, const struct query *q, struct query_reader *to,
                struct query_result *ret)
 {
-    struct merge *m = NULL;
-    const int e = merge_open(&m, p, q, to, ret) ?: merge_until(m, UINT64_MAX);
+    struct scans own = { 0 };
+    struct merge m = { .to = to,
+                       .scans = &own,
+                       .newest_first = to->newest_first,
+                       .from_ns = q->from_ns,
+                       .to_ns = q->to_ns,
+                       .after = to->after };
+    int e;
 
-    merge_close(m);
+    assert(q->from_ns < q->to_ns);
+    *ret = (struct query_result){ 0 };
+    if (to->scans != NULL && (m.scans = *to->scans = *to->scans ?: calloc(1, sizeof own)) == NULL)
+        return -ENOMEM;
+    do {
+        e = run_begin(&m.run, p, q, ret) ?: merge_parts(&m);
+        e = run_result(&m.run, e);
+        while (m.n > 0)
+            end_stream(&m, m.heap[--m.n]);
+        assert(m.open_scans == 0);
+        scans_rest(m.scans, &m.run, e == 0 && m.scans != &own);
+        run_end(&m.run);
+        m.scans->last = e == 0 ? m.after : (struct query_place){ 0 };
+        m.scans->last_ns = m.after_ns;
+    } while (run_again(&m.run, &e));
+    ret->events = to->given;
+    scans_fini(&own);
+    free(m.heap);
     return e;
 }
 

@@ -14,6 +14,7 @@
 #include "pattern/pattern.h"
 #include "proto/event.pb.h"
 #include "query/engine/symbols.h"
+#include "query/engine/visibility.h"
 #include "schema/schemas.h"
 
 void filter_init(struct filter *f, const struct query *q)
@@ -29,37 +30,28 @@ static bool is_text(const uint8_t *data, uint32_t bytes, const char *text)
     return bytes == strlen(text) && (bytes == 0 || memcmp(data, text, bytes) == 0);
 }
 
-static bool wants_names(const struct filter *f, const struct block_view *view, uint32_t slot)
+/* The descriptor alone excludes most events. Expiry and withdrawals are the follower's, which has
+ * to tell its reader about them. */
+bool filter_wants(const struct filter *f, const struct block_view *view, uint32_t slot)
 {
     const struct block_desc *d = &view->desc[slot];
-    const struct query *q = f->query;
-    bool source = q->sources == 0, may_be = f->hashes == 0;
+    struct event_group g = { .time_min = d->timestamp_ns,
+                             .time_max = d->timestamp_ns,
+                             .type = d->type };
+    bool may_be = f->hashes == 0;
     struct event_names n;
 
     for (unsigned i = 0; i < f->hashes; i++)
         may_be |= d->symbol_hash == f->symbol_hash[i];
-    if (!may_be)
-        return false;
-    if (source && q->symbols == 0)
-        return true;
+    const unsigned verdict = may_be ? query_names(f->query, &g) : SEES_NONE;
+
+    if (verdict == SEES_ALL || verdict == SEES_NONE)
+        return verdict == SEES_ALL;
     if (event_names_find(&n, view->payload + d->offset, d->bytes) < 0)
         return false;
-    for (unsigned i = 0; i < q->sources; i++)
-        source |= is_text(n.source, n.source_bytes, q->source[i].text);
-    return source && query_wants_symbol(q, n.symbol, n.symbol_bytes);
-}
-
-bool filter_wants(const struct filter *f, const struct block_view *view, uint32_t slot)
-{
-    const struct block_desc *d = &view->desc[slot];
-    const struct query *q = f->query;
-    bool type = q->types == 0;
-
-    if (d->timestamp_ns < q->from_ns || d->timestamp_ns >= q->to_ns)
-        return false;
-    for (unsigned i = 0; i < q->types; i++)
-        type |= q->type[i] == d->type;
-    return type && wants_names(f, view, slot);
+    g.source = wire_init(n.source_bytes > 0 ? n.source : view->payload, n.source_bytes);
+    g.symbol = wire_init(n.symbol_bytes > 0 ? n.symbol : view->payload, n.symbol_bytes);
+    return query_names(f->query, &g) == SEES_ALL;
 }
 
 int matcher_init(struct matcher *m, const char *text, char error[MATCHER_ERROR_BYTES])

@@ -7,188 +7,107 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "query/engine/doubt.h"
 #include "query/engine/filter.h"
-#include "query/engine/selection.h"
+#include "query/engine/records.h"
 #include "query/follow/follower.h"
 
 #define RECORDS_PER_RUN 1024u
 
-struct scan {
+struct walk {
     struct run run;
     struct filter filter;
     struct query_place after; /* the last event that was given */
     uint64_t limit;
     int (*each)(void *arg, const struct event_out *event);
     void *arg;
-    struct part_list divided[2]; /* the pack and the segment that were read last */
-    struct opened opened;        /* part NULL: none is open */
-    struct fetch fetch;
-    bool has_symbol; /* the open part has events of the wanted symbols */
-    void *plain;     /* room for a record without events; NULL until one is read */
+    struct record_reader records;
+    struct log_record record; /* these two: the one that was read last */
+    struct block_view view;
+    uint64_t wanted_next; /* the end of the segment that source_skip() has found wanted */
     struct follower follower;
 };
 
 /* --- the source ------------------------------------------------------------------------------- */
 
-static void close_part(struct scan *s)
-{
-    if (s->opened.part == NULL)
-        return;
-    fetch_fini(&s->fetch);
-    opened_fini(&s->opened);
-    s->opened.part = NULL;
-}
-
-static int open_part(struct scan *s, struct part *part)
-{
-    int e;
-
-    if (s->opened.part == part)
-        return 0;
-    close_part(s);
-    e = opened_init(&s->opened, &s->run, part);
-    fetch_init(&s->fetch, part, &s->opened.of, &s->run.buffer);
-    e = e ?: opened_error(&s->opened, &s->run, query_has_row(s->run.query, s->opened.index));
-    s->has_symbol = e > 0;
-    if (e < 0)
-        close_part(s);
-    return e < 0 ? e : 0;
-}
-
-/* The segment or frame of that part that has this record. depth: how often it was divided. */
-static int divide(struct scan *s, const struct part *packed, unsigned depth, uint64_t index,
-                  struct part **ret)
-{
-    struct part_list *list = &s->divided[depth];
-    int e = 0;
-
-    if (depth == 2) /* its pack was replaced meanwhile */
-        return -ENOENT;
-    if (list->n == 0 || list->at[0]->first != packed->first) {
-        close_part(s);
-        parts_put(list);
-        e = frames_list(&s->run.frames, &packed->segment, packed->first, packed->next, list);
-    }
-    if (e == 0)
-        *ret = list->at[parts_search(list, index)];
-    return e;
-}
-
-/* Reads the index's row about a record, and leaves its part open. */
-static int read_row(struct scan *s, struct part *part, uint64_t index, struct index_record *ret)
-{
-    int e = open_part(s, part);
-
-    if (e < 0)
-        return e;
-    e = index_get_record_next(s->opened.index, &s->fetch.rows, (uint32_t)(index - part->first),
-                              ret);
-    return opened_error(&s->opened, &s->run, e);
-}
-
-static int fetch_error(struct scan *s, int e)
-{
-    return e < 0 && s->fetch.index_is_bad ? opened_error(&s->opened, &s->run, e) : e;
-}
-
-/* The scan skips records without events, so only the check of a position asks for one. */
 static int source_get(void *arg, uint64_t index, struct log_record *ret, const void **ret_payload)
 {
-    struct scan *s = arg;
-    const size_t i = parts_search(&s->run.list, index);
-    struct part *part = i < s->run.list.n ? s->run.list.at[i] : NULL;
-    struct index_record row;
-    struct sealed_file file;
-    int e = part != NULL && index >= part->first ? 0 : -ENOENT;
+    struct walk *s = arg;
+    const int e = records_get(&s->records, index, &s->record, ret_payload);
 
-    for (unsigned depth = 0; e == 0 && part_has_frames(part); depth++)
-        e = divide(s, part, depth, index, &part);
-    if (e == 0)
-        e = read_row(s, part, index, &row);
-    if (e < 0)
+    *ret = s->record;
+    if (e < 0 || ret->type != LOG_EVENTS)
         return e;
-    if (row.events > 0) {
-        e = fetch_record(&s->fetch, parts_dir(s->run.parts), (uint32_t)(index - part->first));
-        *ret = s->fetch.record;
-        *ret_payload = s->fetch.view.payload;
-        return fetch_error(s, e);
-    }
-    if (s->opened.of.frame != NULL) {
-        *ret = s->opened.of.frame->record[index - part->first].record;
-        *ret_payload = s->opened.of.frame->record[index - part->first].payload;
-        return 0;
-    }
-    if (s->plain == NULL)
-        s->plain = malloc(LOG_RECORD_BYTES_MAX);
-    if (s->plain == NULL)
-        return -ENOMEM;
-    e = sealed_open(&file, parts_dir(s->run.parts), &part->segment);
-    if (e < 0)
-        return e;
-    e = sealed_read_record(&file, row.page * (uint64_t)LOG_ALIGN, index, s->plain, ret,
-                           ret_payload);
-    sealed_close(&file);
-    return e == 0 && ret->type == LOG_EVENTS ? opened_error(&s->opened, &s->run, -EILSEQ) : e;
+    return block_view(&s->view, *ret_payload, ret->payload_bytes) == 0 ? 0 : -EILSEQ;
 }
 
 static int source_event(void *arg, uint32_t slot, struct event_out *ret)
 {
-    struct scan *s = arg;
+    struct walk *s = arg;
 
-    return fetch_error(
-        s, fetch_event(&s->fetch, parts_dir(s->run.parts), s->fetch.number, slot, 0, ret));
+    event_out_init(ret, &s->record, &s->view, slot);
+    return records_add_score(&s->records, ret);
 }
 
-/* Moves *index to the part's next record that may have a wanted event, and returns 1, or else to
- * the part's end. */
-static int skip_in(struct scan *s, struct part *part, unsigned depth, uint64_t *index)
+/* Moves *index to the next record before `next` that may have a wanted event, and returns 1. */
+static int skip_records(struct walk *s, uint64_t next, uint64_t *index)
 {
     const struct query *q = s->run.query;
-    struct index_record row;
-    struct part *inner;
-    bool wanted = run_wants(&s->run, part) && !run_leaves_out(&s->run, part);
+
+    for (struct record_range r; *index < next; *index = r.next) {
+        const int e = records_range(&s->records, *index, &r);
+
+        if (e < 0 || (r.events > 0 && r.time_max >= q->from_ns && r.time_min < q->to_ns))
+            return e ?: 1;
+    }
+    return 0;
+}
+
+/* The same for these parts. It first leaves out whole segments. */
+static int skip_parts(struct walk *s, const struct part_list *list, uint64_t *index)
+{
+    struct run *r = &s->run;
     int e = 0;
 
-    *index = *index > part->first ? *index : part->first;
-    if (wanted && part_has_frames(part) && *index == part->first)
-        wanted = !run_excludes(&s->run, part);
-    while (wanted && e == 0 && *index < part->next) {
-        if (part_has_frames(part)) {
-            e = divide(s, part, depth, *index, &inner);
-            e = e == 0 ? skip_in(s, inner, depth + 1, index) : e;
-        } else if ((e = read_row(s, part, *index, &row)) == 0) {
-            wanted = s->has_symbol;
-            e = wanted && row.events > 0 && row.time_max >= q->from_ns && row.time_min < q->to_ns;
-            *index += e == 0;
-        }
+    for (size_t i = parts_search(list, *index); e == 0 && i < list->n; i++) {
+        struct part *part = list->at[i];
+        struct part_list segments = { 0 };
+
+        *index = MAX(*index, part->first);
+        if (!run_wants(r, part) || run_leaves_out(r, part) || run_excludes(r, part))
+            e = 0;
+        else if (part_is_segment(part))
+            e = skip_records(s, s->wanted_next = part->next, index);
+        else
+            e = run_list_segments(r, part, *index, UINT64_MAX, &segments)
+                    ?: skip_parts(s, &segments, index);
+        parts_put(&segments);
+        *index = e == 0 ? part->next : *index;
     }
-    if (e == 0)
-        *index = part->next;
     return e;
 }
 
 static int source_skip(void *arg, uint64_t *index)
 {
-    struct scan *s = arg;
-    int e = 0;
+    struct walk *s = arg;
 
-    for (size_t i = parts_search(&s->run.list, *index); e == 0 && i < s->run.list.n; i++)
-        e = skip_in(s, s->run.list.at[i], 0, index);
-    return e < 0 ? e : 0;
+    const int e = skip_records(s, s->wanted_next, index) ?: skip_parts(s, &s->run.list, index);
+
+    return MIN(e, 0);
 }
 
 static void source_expiry(void *arg, struct expiry *ret)
 {
-    const struct expiry *x = ((const struct scan *)arg)->run.query->expiry;
+    const struct expiry *x = ((const struct walk *)arg)->run.query->expiry;
 
     *ret = x != NULL ? *x : (struct expiry){ 0 };
 }
 
 static uint64_t source_first(void *arg)
 {
-    const struct run *r = &((const struct scan *)arg)->run;
+    const struct run *r = &((const struct walk *)arg)->run;
     const uint64_t first = r->list.n > 0 ? r->list.at[0]->first : 1;
     const struct expiry *x = r->query->expiry;
 
@@ -197,7 +116,7 @@ static uint64_t source_first(void *arg)
 
 static uint64_t source_last(void *arg)
 {
-    const struct run *r = &((const struct scan *)arg)->run;
+    const struct run *r = &((const struct walk *)arg)->run;
 
     return r->list.n > 0 ? r->list.at[r->list.n - 1]->next - 1 : 0;
 }
@@ -205,8 +124,9 @@ static uint64_t source_last(void *arg)
 /* The parts do not change during a query. */
 static uint64_t source_history(void *arg) { return 0; }
 
-static struct record_source source_of(struct scan *s)
+static struct record_source source_of(struct walk *s)
 {
+    s->records.run = &s->run;
     return (struct record_source){ .arg = s,
                                    .get = source_get,
                                    .expiry = source_expiry,
@@ -217,11 +137,10 @@ static struct record_source source_of(struct scan *s)
                                    .event = source_event };
 }
 
-static void source_close(struct scan *s)
+static void source_close(struct walk *s)
 {
-    close_part(s);
-    parts_put(&s->divided[0]);
-    parts_put(&s->divided[1]);
+    record_reader_fini(&s->records);
+    s->wanted_next = 0;
 }
 
 bool query_parts_doubt(struct parts *p, uint64_t last, const struct query_cursor *c,
@@ -229,7 +148,7 @@ bool query_parts_doubt(struct parts *p, uint64_t last, const struct query_cursor
 {
     const struct query all = { .to_ns = UINT64_MAX, .last = last };
     struct query_result result = { 0 };
-    struct scan s = { 0 };
+    struct walk s = { 0 };
     const struct record_source log = source_of(&s);
     bool is_in_doubt = false;
 
@@ -241,7 +160,6 @@ bool query_parts_doubt(struct parts *p, uint64_t last, const struct query_cursor
         source_close(&s);
         run_end(&s.run);
     } while (run_again(&s.run, &(int){ -EILSEQ })); /* only if an index was damaged */
-    free(s.plain);
     return is_in_doubt && ret_warning->code != FOLLOW_NOT_READY;
 }
 
@@ -249,7 +167,7 @@ bool query_parts_doubt(struct parts *p, uint64_t last, const struct query_cursor
 
 static int selects(void *arg, uint64_t index, const struct block_view *view, uint32_t slot)
 {
-    struct scan *s = arg;
+    struct walk *s = arg;
     int e = run_count(&s->run);
 
     return e < 0 ? e : e > 0 ? RECEIVER_PAUSE : filter_wants(&s->filter, view, slot);
@@ -257,14 +175,14 @@ static int selects(void *arg, uint64_t index, const struct block_view *view, uin
 
 static int matches(void *arg, const struct event_out *event)
 {
-    const struct query *q = ((const struct scan *)arg)->run.query;
+    const struct query *q = ((const struct walk *)arg)->run.query;
 
     return q->match(q->match_arg, event);
 }
 
 static int take(void *arg, const struct event_out *event)
 {
-    struct scan *s = arg;
+    struct walk *s = arg;
     int e;
 
     s->after = (struct query_place){ event->index, event->slot, event->epoch };
@@ -274,7 +192,7 @@ static int take(void *arg, const struct event_out *event)
     return e < 0 ? e : e > 0 || s->run.result->events == s->limit ? RECEIVER_DONE : 0;
 }
 
-static int follow(struct scan *s)
+static int follow(struct walk *s)
 {
     const struct record_source log = source_of(s);
     const struct query *q = s->run.query;
@@ -308,7 +226,7 @@ int query_log_order(struct parts *p, const struct query *q, uint64_t limit,
                     struct query_place after, int (*each)(void *arg, const struct event_out *event),
                     void *arg, struct query_result *ret)
 {
-    struct scan s = { .after = after, .limit = limit, .each = each, .arg = arg };
+    struct walk s = { .after = after, .limit = limit, .each = each, .arg = arg };
     int e;
 
     assert(q->from_ns < q->to_ns);
@@ -316,11 +234,9 @@ int query_log_order(struct parts *p, const struct query *q, uint64_t limit,
     filter_init(&s.filter, q);
     do {
         e = run_begin(&s.run, p, q, ret);
-        s.run.frames.symbols = 0; /* it reads whole records */
         if (e == 0)
             e = follow(&s);
         run_end(&s.run);
     } while (run_again(&s.run, &e));
-    free(s.plain);
     return run_result(&s.run, e);
 }

@@ -15,7 +15,7 @@
 #include "base/job/job.h"
 #include "base/job/pause.h"
 #include "cluster/snapshot/checkpoint.h"
-#include "query/engine/frames.h"
+#include "query/engine/packs.h"
 #include "query/engine/keep_up.h"
 #include "query/index/handover.h"
 #include "query/index/make.h"
@@ -84,6 +84,7 @@ void parts_put_one(struct part *part)
     if (part->whole != NULL)
         parts_put_one(part->whole);
     handover_close(part->memory);
+    handover_close(part->offer);
     free(part);
 }
 
@@ -254,7 +255,7 @@ static void bound_unknown(const struct parts *p, struct part *part)
 
 static int read_packed(struct parts *p, const struct sealed_segment *s)
 {
-    struct part *part = frames_segment(p->dir, s);
+    struct part *part = packs_part(p->dir, s);
 
     if (part != NULL && part->form == PART_UNKNOWN) {
         bound_unknown(p, part);
@@ -328,10 +329,8 @@ static void take_back(struct parts *p, struct index_maker *m, bool has_built)
 
 static int read_segments(struct parts *p, const _Atomic bool *stop)
 {
-    struct former former = { p->at, p->n, 0 };
     struct sealed_list list;
     struct index_maker maker = { .stop = stop };
-    struct index *completed;
     uint64_t without = 0;
     int e = sealed_list_read_brief(&list, p->dir);
 
@@ -340,7 +339,9 @@ static int read_segments(struct parts *p, const _Atomic bool *stop)
         sealed_list_fini(&list);
         return e;
     }
-    completed = parts_tail_complete(p, &list);
+    parts_tail_complete(p, &list);
+    struct former former = { p->at, p->n, 0 };
+
     lend(p, &maker);
     p->stale = false;
     p->at = NULL;
@@ -352,10 +353,6 @@ static int read_segments(struct parts *p, const _Atomic bool *stop)
             continue;
         s = join_packed(&list, &i);
         e = p->sealed_max == 0 || s.next - 1 <= p->sealed_max ? take_lent(p, &s) : -EAGAIN;
-        if (e == 0 && completed != NULL && completed->header.first == s.first) {
-            e = push_built(p, &s, completed) ?: 1;
-            completed = NULL;
-        }
         if (e == 0)
             e = take_former(p, &former, &s, false);
         if (e == 0)
@@ -364,7 +361,6 @@ static int read_segments(struct parts *p, const _Atomic bool *stop)
     if (e == -EAGAIN && p->ends_early)
         e = 0;
     p->before_tail = p->n > 0 ? list.at[list.n - 1] : (struct sealed_segment){ 0 };
-    index_close(completed);
     take_back(p, &maker, without > 0);
     if (e >= 0 && p->tail.file >= 0 && p->tail.segment.first == list.tail.first)
         e = take_former(p, &former, &list.tail, true);

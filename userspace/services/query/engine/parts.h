@@ -2,15 +2,15 @@
  * parts.h - divides the log into parts with an index each, for queries.
  *
  * A part is a sealed segment, whose index is in its file, or a run of records of the log's open
- * end, whose index is in memory. Several runs of about the same length are joined, so there are few
- * runs, and an event is indexed anew only a few times. A sealed segment without an index file is
- * such a run, too, as long as a query needs it. All segments of a pack are one part, which a query
- * divides when it comes to it: into segments, which have summaries, and those into frames
- * (frames.h).
+ * end, whose index is in memory. A run has at most one stripe's records (parts_tail.c). A sealed
+ * segment without an index file keeps its runs, or is one part with an index in memory. All
+ * segments of a pack are one part, which a query divides when it comes to it: into segments, which
+ * have summaries, and those into stripes
+ * (stripes.h).
  *
  * Thread:  any, with a lock inside. The parts from parts_get() do not change until parts_put().
- * Memory:  200 bytes for each pack and plain segment; 16 bytes for each event of the open end,
- *          which has at most one segment; one state of the risk score.
+ * Memory:  200 bytes for each pack and plain segment; a build (build.h) and the runs' indexes
+ *          for the open end, which has at most one segment; one state of the risk score.
  * Errors:  -EILSEQ: something in the log is damaged.
  */
 #ifndef SLUICE_STORE_QUERY_PARTS_H
@@ -31,8 +31,7 @@ enum part_form {
     PART_SEGMENTS, /* several of one pack */
     PART_PACKED,   /* one segment */
     PART_UNKNOWN,  /* packed, but not even its times are here, so it may have any event */
-    PART_FRAME,
-    PART_STRIPE, /* only scan.h reads it */
+    PART_STRIPE,   /* only scan.h reads it */
 };
 
 enum part_contents { PART_SURVEYED = 1, PART_HAS_AMENDMENTS = 2, PART_HAS_BARS = 4 };
@@ -64,7 +63,8 @@ struct part {
     struct index_stripe stripe;
     bool is_transcoded;
     struct part *whole;
-    struct index *memory;    /* NULL: the index is a file, or the part is not PART_INDEXED */
+    struct index *memory; /* NULL: the index is a file, or the part is not PART_INDEXED */
+    struct index *offer; /* in a sealed segment's last run: its whole index (handover.h), or NULL */
     struct part_note *notes; /* of share_lag.h, the most recently used first */
 };
 
@@ -73,9 +73,15 @@ static inline bool part_has_file(const struct part *part)
     return part->form == PART_INDEXED && part->memory == NULL;
 }
 
-static inline bool part_has_frames(const struct part *part)
+static inline bool part_is_packed(const struct part *part)
 {
-    return part->form != PART_INDEXED && part->form < PART_FRAME;
+    return part->form != PART_INDEXED && part->form != PART_STRIPE;
+}
+
+/* Is it one segment, or a run of the open one? Other parts of a run are divided by packs_list(). */
+static inline bool part_is_segment(const struct part *part)
+{
+    return part->form == PART_INDEXED || part->form == PART_PACKED;
 }
 
 static inline const struct tiers_hole *part_hole(const struct part *part)

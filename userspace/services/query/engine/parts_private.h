@@ -7,15 +7,13 @@
 
 #include "query/engine/parts.h"
 #include "query/index/build.h"
+#include "query/index/stripes.h"
 
 /* The decoded events of the open end, from the record `first` up to the walk's place. */
 struct gathered {
-    uint64_t first;    /* 0: there are none, and the builds are only kept for their memory */
+    uint64_t first;    /* 0: there are none, and the build is only kept for its memory */
     uint64_t unlisted; /* the first record that is in no run */
     struct index_build *build;
-    struct index_build *run;         /* takes a slice of `build` for each run */
-    uint8_t (*digest)[SHA256_BYTES]; /* the chain's, at each record */
-    size_t digest_room;
 };
 
 struct parts {
@@ -34,11 +32,12 @@ struct parts {
     uint64_t origin_tried; /* the origin of indexes for whose sake those scores were dropped last */
     bool torn;
     struct gathered gathered;
-    _Atomic unsigned waiting;    /* queries, for the lock; they go before parts_keep_up() */
-    _Atomic uint64_t watched_ns; /* parts_watched_ns() */
-    uint64_t sealed_max;         /* of parts_only_sealed(); 0: it was not called */
-    bool ends_early;             /* of parts_only_indexed() */
-    struct parts *lender;        /* of parts_borrow(), or NULL */
+    struct index_filling filling; /* at tail's place */
+    _Atomic unsigned waiting;     /* queries, for the lock; they go before parts_keep_up() */
+    _Atomic uint64_t watched_ns;  /* parts_watched_ns() */
+    uint64_t sealed_max;          /* of parts_only_sealed(); 0: it was not called */
+    bool ends_early;              /* of parts_only_indexed() */
+    struct parts *lender;         /* of parts_borrow(), or NULL */
     struct parts_memo memo[PARTS_MEMOS];
 };
 
@@ -65,9 +64,10 @@ int parts_within_budget(struct parts *p, uint64_t last, int (*bring_up)(struct p
 int parts_tail_read(struct parts *p, uint64_t last, const _Atomic bool *stop);
 /* Makes the gathered records visible to queries. A failure closes the open end. */
 int parts_tail_make_runs(struct parts *p);
-/* If the list shows the open end as sealed, and it was gathered from its first record, closes it
- * and returns the index of the whole segment. NULL: the segment is treated like any other. */
-struct index *parts_tail_complete(struct parts *p, const struct sealed_list *list);
+/* If the list shows the open end as sealed, and it was gathered from its first record, makes its
+ * last runs, offers the segment's index to the job `index`, and closes it. The runs serve queries
+ * until the segment has an index file. */
+void parts_tail_complete(struct parts *p, const struct sealed_list *list);
 /* The open end will be read again from its beginning. */
 void parts_tail_close(struct parts *p);
 /* Frees the gathered records, which must all be in runs. */

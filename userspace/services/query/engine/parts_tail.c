@@ -1,22 +1,25 @@
 /*
  * parts_tail.c - indexes the log's open end. Each record is read and decoded once, into one build.
- * The runs that queries need are slices of that build, and at the end of the segment the build
- * becomes the segment's index.
+ * The runs that queries need are written from that build, and so is the index of the whole segment.
+ *
+ * A run lies within one of the stripes that the segment's index file will have. The runs of a
+ * stripe become one when it is full, and that run never changes again.
  */
 #include <assert.h>
 #include <errno.h>
+#include <stdlib.h>
 
-#include "base/alloc.h"
 #include "base/job/budget.h"
 #include "query/engine/parts_private.h"
+#include "query/index/handover.h"
 #include "query/index/make.h"
 
-#define RUNS_MERGE     8u     /* so many runs of about the same length become one */
-#define RUN_EVENTS_MAX 65536u /* limits the time and the memory for a slice or a merge */
+#define RUNS_MERGE 8u /* so many runs of about the same length become one */
 
 void parts_tail_close(struct parts *p)
 {
     sealed_walk_close(&p->tail);
+    p->filling = (struct index_filling){ 0 };
     p->gathered.first = 0;
 }
 
@@ -26,8 +29,6 @@ void parts_tail_free(struct parts *p)
 
     assert(g->first == 0 || g->unlisted == p->tail.index);
     index_build_close(g->build);
-    index_build_close(g->run);
-    free(g->digest);
     *g = (struct gathered){ 0 };
 }
 
@@ -42,40 +43,41 @@ static int close_on_failure(struct parts *p, int e)
     return e;
 }
 
-static int begin_build(const struct parts *p, struct index_build **b, uint64_t first)
+/* --- runs ------------------------------------------------------------------------------------- */
+
+/* The number of the first part that begins at this record of the open end, or later. */
+static size_t first_run_from(const struct parts *p, uint64_t first)
 {
-    if (*b == NULL)
-        return index_build_open(b, p->tail.segment.epoch, first);
-    index_build_again(*b, p->tail.segment.epoch, first);
+    size_t i = p->n;
+
+    while (i > 0 && p->at[i - 1]->first >= first)
+        i--;
+    return i;
+}
+
+/* Makes one run of the build's records from `first` on, in place of the runs that have them. */
+static int write_run(struct parts *p, const struct index_build *b, uint64_t first)
+{
+    const size_t from = first_run_from(p, first), n = p->n;
+    struct index *x = NULL;
+    void *image = NULL;
+    size_t bytes = 0;
+    int e = index_build_write(b, first, p->tail.digest, &image, &bytes);
+
+    e = e ?: index_take(&x, image, bytes) ?: parts_push_index(p, &p->tail.segment, x, true);
+    if (e < 0)
+        return e;
+    assert(p->at[from]->first == first && p->at[n]->next == p->tail.index);
+    for (size_t i = from; i < n; i++)
+        parts_put_one(p->at[i]);
+    p->at[from] = p->at[n];
+    p->n = from + 1;
+    p->gathered.unlisted = p->tail.index;
     return 0;
 }
 
-static int end_build(struct index_build *b, const uint8_t *digest, struct index **ret)
-{
-    size_t bytes;
-    void *image;
-
-    return index_build_end(b, digest, &image, &bytes) ?: index_take(ret, image, bytes);
-}
-
-/* --- runs ------------------------------------------------------------------------------------- */
-
-static int end_run(struct parts *p, const uint8_t *digest)
-{
-    struct index *x;
-
-    return end_build(p->gathered.run, digest, &x) ?: parts_push_index(p, &p->tail.segment, x, true);
-}
-
-static unsigned length_class(const struct part *part)
-{
-    uint64_t records = part->next - part->first;
-
-    return (63u - (unsigned)__builtin_clzll(records)) / 3u; /* log8 */
-}
-
-static int add_run(struct index_build *b, const struct sealed_file *file, const struct part *part,
-                   void *buf)
+static int read_run(struct index_build *b, const struct sealed_file *file, const struct part *part,
+                    void *buf)
 {
     uint8_t scores[BLOCK_EVENTS_MAX];
     struct index_cache cache; /* not used for one in memory */
@@ -100,86 +102,69 @@ static int add_run(struct index_build *b, const struct sealed_file *file, const 
     return e;
 }
 
-/* Reads the records of the runs from `from` on again, since they are no longer gathered. */
-static int add_runs(struct parts *p, size_t from)
+/* Joins the runs from that record on, whose records are read again. */
+static int join_from_log(struct parts *p, uint64_t first)
 {
     void *buf = aligned_alloc(LOG_ALIGN, LOG_RECORD_BYTES_MAX);
+    struct index_build *b = NULL;
     struct sealed_file file;
     int e = sealed_open(&file, p->dir, &p->tail.segment);
 
-    if (e == 0 && buf == NULL)
-        e = -ENOMEM;
-    for (size_t i = from; e == 0 && i < p->n; i++)
-        e = add_run(p->gathered.run, &file, p->at[i], buf);
+    e = e ?: buf != NULL ? index_build_begin(&b, p->tail.segment.epoch, first) : -ENOMEM;
+    for (size_t i = first_run_from(p, first); e == 0 && i < p->n; i++)
+        e = read_run(b, &file, p->at[i], buf);
+    e = e ?: write_run(p, b, first);
+    index_build_close(b);
     sealed_close(&file);
     free(buf);
     return e;
 }
 
-/* Joins the runs from `from` on. */
-static int merge_runs(struct parts *p, size_t from)
+/* Makes one run of all records from `first` on. It begins a run, or is the first one in none. */
+static int make_run(struct parts *p, uint64_t first)
 {
-    struct gathered *g = &p->gathered;
-    const size_t n = p->n;
-    const uint64_t first = p->at[from]->first;
-    int e = begin_build(p, &g->run, first);
+    const struct gathered *g = &p->gathered;
+    int e = 0;
 
-    if (e == 0)
-        e = first >= g->first ? index_build_slice(g->run, g->build, p->at[n - 1]->next)
-                              : add_runs(p, from);
-    e = e ?: end_run(p, p->at[n - 1]->digest);
-    if (e < 0)
-        return e;
-    for (size_t i = from; i < n; i++)
-        parts_put_one(p->at[i]);
-    p->at[from] = p->at[n];
-    p->n = from + 1;
-    return 0;
+    if (first >= g->first)
+        return write_run(p, g->build, first);
+    if (g->unlisted < p->tail.index)
+        e = write_run(p, g->build, g->unlisted);
+    return e ?: join_from_log(p, first);
 }
 
-static int merge_tail(struct parts *p)
+static unsigned length_class(const struct part *part)
 {
-    for (;;) {
+    uint64_t records = part->next - part->first;
+
+    return (63u - (unsigned)__builtin_clzll(records)) / 3u; /* log8 */
+}
+
+/* Keeps the runs of the stripe that is being filled few. */
+static int merge_runs(struct parts *p)
+{
+    const size_t oldest = first_run_from(p, p->tail.index - p->filling.records);
+    int e = 0;
+
+    while (e == 0) {
         size_t from = p->n;
-        uint64_t events = 0;
-        int e;
 
-        while (from > 0 && p->at[from - 1]->memory != NULL &&
-               part_is_of(p->at[from - 1], &p->tail.segment) &&
-               length_class(p->at[from - 1]) <= length_class(p->at[p->n - 1]) &&
-               events + p->at[from - 1]->events <= RUN_EVENTS_MAX)
-            events += p->at[--from]->events;
+        while (from > oldest && length_class(p->at[from - 1]) <= length_class(p->at[p->n - 1]))
+            from--;
         if (p->n - from < RUNS_MERGE)
-            return 0;
-        e = merge_runs(p, from);
-        if (e < 0)
-            return e;
+            break;
+        e = make_run(p, p->at[from]->first);
     }
-}
-
-/* Makes one run of the oldest records that are in none. */
-static int make_run(struct parts *p)
-{
-    struct gathered *g = &p->gathered;
-    const uint32_t before = index_build_events_before(g->build, g->unlisted);
-    uint64_t next = g->unlisted + 1;
-    int e = begin_build(p, &g->run, g->unlisted);
-
-    while (next < p->tail.index &&
-           index_build_events_before(g->build, next + 1) - before <= RUN_EVENTS_MAX)
-        next++;
-    g->unlisted = next;
-    e = e ?: index_build_slice(g->run, g->build, next);
-    return e ?: end_run(p, g->digest[next - 1 - g->first]);
+    return e;
 }
 
 int parts_tail_make_runs(struct parts *p)
 {
-    int e = 0;
+    const struct gathered *g = &p->gathered;
 
-    while (e == 0 && p->gathered.first != 0 && p->gathered.unlisted < p->tail.index)
-        e = make_run(p) ?: merge_tail(p);
-    return close_on_failure(p, e);
+    if (g->first == 0 || g->unlisted == p->tail.index)
+        return 0;
+    return close_on_failure(p, make_run(p, g->unlisted) ?: merge_runs(p));
 }
 
 /* --- records ---------------------------------------------------------------------------------- */
@@ -192,32 +177,22 @@ static bool is_gathered_from_start(const struct parts *p)
 static int gather(struct parts *p, const struct log_record *record, const void *payload,
                   uint64_t offset)
 {
+    const uint64_t stripe_first = record->index - p->filling.records;
+    const struct block_header *block = payload;
     struct gathered *g = &p->gathered;
+    int e = 0;
 
     if (g->first == 0) {
-        if (begin_build(p, &g->build, record->index) < 0)
-            return -ENOMEM;
-        if (p->watched_ns != 0 && !budget_is_tight())
-            index_build_expect(g->build, p->tail.segment_bytes);
+        e = index_build_begin(&g->build, p->tail.segment.epoch, record->index);
         g->first = g->unlisted = record->index;
     }
-    if (!ALLOC_GROW(g->digest, g->digest_room, record->index - g->first + 1))
-        return -ENOMEM;
-    memcpy(g->digest[record->index - g->first], p->tail.digest, SHA256_BYTES);
-    return index_build_add_scoring(g->build, record, payload, offset, p->risk);
-}
-
-/* A node with little memory does not gather a whole segment. It turns the events into a run as soon
- * as there are enough, and reuses their memory. */
-static int limit_gathered(struct parts *p)
-{
-    int e;
-
-    if (!budget_is_tight() ||
-        index_build_events_before(p->gathered.build, p->tail.index) < RUN_EVENTS_MAX / 2)
-        return 0;
-    e = parts_tail_make_runs(p);
-    p->gathered.first = 0;
+    e = e ?: index_build_add_scoring(g->build, record, payload, offset, p->risk);
+    if (e < 0 || !index_fill(&p->filling, record->type == LOG_EVENTS ? block->events : 0,
+                             record->payload_bytes))
+        return e;
+    e = make_run(p, stripe_first);
+    if (budget_is_tight()) /* such a node gathers only one stripe */
+        g->first = 0;
     return e;
 }
 
@@ -232,10 +207,10 @@ int parts_tail_read(struct parts *p, uint64_t last, const _Atomic bool *stop)
         return close_on_failure(p, e);
     parts_note_origin(p, risk_origin(p->risk));
     p->tail.segment.next = last == UINT64_MAX ? UINT64_MAX : last + 1;
-    while (e == 0 && (e = sealed_walk_next(&p->tail, &record, &payload, &offset)) == 1)
-        e = gather(p, &record, payload, offset) ?: limit_gathered(p);
-    if (p->risk == NULL) /* a failed run has closed the open end */
-        return e;
+    while ((e = sealed_walk_next(&p->tail, &record, &payload, &offset)) == 1) {
+        if ((e = gather(p, &record, payload, offset)) < 0)
+            return close_on_failure(p, e);
+    }
     risk_set_place(p->risk, p->tail.digest);
     /* Without a bound, the log ends at its last whole record. */
     p->torn = e == -EILSEQ && last == UINT64_MAX;
@@ -243,18 +218,30 @@ int parts_tail_read(struct parts *p, uint64_t last, const _Atomic bool *stop)
         return close_on_failure(p, e);
     if (!p->tail.ended || is_gathered_from_start(p))
         return 0;
-    /* A segment that cannot be completed here is served by its runs until it has an index file.
-     * The job `index` needs the memory to build that file. */
+    /* The job `index` has to build this segment's index, and needs the memory. */
     e = parts_tail_make_runs(p);
     parts_tail_free(p);
     return e;
 }
 
-struct index *parts_tail_complete(struct parts *p, const struct sealed_list *list)
+/* The segment's last run keeps the offered index. */
+static int offer_index(struct parts *p, const struct sealed_segment *s)
 {
-    const struct index_maker maker = { .risk = p->risk };
+    struct part *last = p->at[p->n - 1];
+    void *image = NULL;
+    size_t bytes = 0;
+    int e = index_gather_end(p->dir, s, &p->tail, p->risk, p->gathered.build, &image, &bytes);
+
+    assert(last->next == p->tail.index && last->offer == NULL);
+    e = e ?: index_take(&last->offer, image, bytes);
+    if (e == 0)
+        handover_offer(last->offer);
+    return e;
+}
+
+void parts_tail_complete(struct parts *p, const struct sealed_list *list)
+{
     const struct sealed_segment *s = NULL;
-    struct index *x = NULL;
     int e;
 
     for (size_t i = list->n; i > 0 && list->at[i - 1].first >= p->tail.segment.first; i--)
@@ -262,10 +249,10 @@ struct index *parts_tail_complete(struct parts *p, const struct sealed_list *lis
     if (!is_gathered_from_start(p) || s == NULL || s->first != p->tail.segment.first ||
         s->epoch != p->tail.segment.epoch || s->tier != SEALED_PLAIN || s->has_index ||
         p->risk == NULL || !risk_is_at(p->risk, p->tail.index, p->tail.digest))
-        return NULL;
-    e = index_gather_rest(p->dir, s, &p->tail, &maker, p->gathered.build);
-    e = e ?: end_build(p->gathered.build, p->tail.digest, &x);
+        return;
+    e = parts_tail_read(p, s->next - 1, NULL) ?: parts_tail_make_runs(p);
+    if (e == 0 && p->owner && is_gathered_from_start(p))
+        e = offer_index(p, s);
     if (close_on_failure(p, e) == 0)
         parts_tail_close(p);
-    return x;
 }

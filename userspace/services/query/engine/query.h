@@ -2,13 +2,11 @@
  * query.h - finds events as they were sent, and counts them. Users' answers lie above this, in the
  * layer that says what stands (bars/standing.h).
  *
- * Events come in the order of their times, and where these are equal in the order of the log. An
- * index finds a few events quickly, and scans of stripes (scan.h) read many. In the order of the
- * log, whole records are read.
+ * Events come from scans of stripes (scan.h), in the order of their times, and where these are equal
+ * in the order of the log. In the order of the log, whole records are read.
  *
  * Thread:  any, several queries at a time over one struct parts.
- * Memory:  120 KiB for each segment that is read at the same time, which are those whose times
- *          overlap; at most QUERY_FRAMES_MAX frames of packs; QUERY_GROUPS_MAX groups or bars.
+ * Memory:  that of scans.h; QUERY_GROUPS_MAX groups or bars.
  * Limits:  a query ends at its deadline, or after it has looked at events_read_max events, and says
  *          so.
  * Errors:  -EILSEQ: damage; -EFBIG: see PARTS_WITHOUT_BYTES_MAX; -E2BIG: too many groups;
@@ -26,7 +24,6 @@
 #include "store/expiry.h"
 
 #define QUERY_NAMES_MAX  32u
-#define QUERY_FRAMES_MAX 32u
 #define QUERY_GROUPS_MAX 1000000u
 
 struct query_place {
@@ -66,12 +63,6 @@ struct query {
     int (*match)(void *arg, const struct event_out *event);
     void *match_arg;
     const struct schema_field *group_field; /* for GROUP_FIELD: a scalar, outside of any list */
-    /* For query_events() of named symbols, oldest first: the next moment, from time_ns on, at which
-     * their last events are needed. Those that others replace until then may be left out. */
-    uint64_t (*needed_at)(void *arg, uint64_t time_ns);
-    void *needed_arg;
-    /* Lets one query go on with the frames that the one before has unpacked ahead. Or NULL. */
-    struct frame_reader *frames;
     /* Cancels and corrections of trades; this needs a type, and an order by time. */
     enum { AMENDMENTS_TOO, AMENDMENTS_NONE, AMENDMENTS_ONLY } amendments;
     uint64_t deadline_ns;            /* monotonic; 0: none */
@@ -103,6 +94,13 @@ static inline const struct withdrawn *query_withdrawn(const struct query *q)
     return q->expiry != NULL ? q->expiry->withdrawn : NULL;
 }
 
+/* False: of each index's kinds, the query sees all events that have its symbols and times. */
+static inline bool query_may_hide_kinds(const struct query *q)
+{
+    return q->types > 0 || q->sources > 0 || withdrawn_count(query_withdrawn(q)) > 0 ||
+           (q->expiry != NULL && (q->expiry->first > 0 || q->expiry->since_ns_max > 0));
+}
+
 /* A result that is kept for later queries is valid only for those with the same value. It changes
  * when the log is cut, and with the list of withdrawals. */
 static inline uint64_t query_history(const struct query *q)
@@ -111,9 +109,10 @@ static inline uint64_t query_history(const struct query *q)
 }
 
 struct query_result {
-    uint64_t events;      /* given, or counted */
-    uint64_t events_read; /* looked at one by one */
-    bool late, full;      /* ended by deadline_ns, by events_read_max; what was given is right */
+    uint64_t events; /* given, or counted */
+    uint64_t
+        events_read; /* that scans have selected, before any pattern; or that the follower has met */
+    bool late, full; /* ended by deadline_ns, by events_read_max; what was given is right */
     /* By query_answer(): the last event that was given, and whether its receiver ended there. */
     struct query_place last;
     bool cut;
@@ -180,15 +179,6 @@ static inline int query_give(struct query_reader *to, const struct event_out *ev
 
 int query_read(struct parts *p, const struct query *q, struct query_reader *to,
                struct query_result *ret);
-
-/* The same in steps, to read two queries side by side. A merge borrows all arguments. */
-struct merge;
-int merge_open(struct merge **ret, struct parts *p, const struct query *q, struct query_reader *to,
-               struct query_result *result);
-/* Gives the next events before that time; UINT64_MAX: all. No call may follow once the query has
- * ended, by an error, by its result or by its reader. */
-int merge_until(struct merge *m, uint64_t until_ns);
-void merge_close(struct merge *m); /* safe on NULL */
 
 /* As query_events(), in the order of the log. */
 int query_log_order(struct parts *p, const struct query *q, uint64_t limit,

@@ -5,17 +5,16 @@
 #include "query/engine/scan.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
-#include "base/alloc.h"
 #include "base/decimal.h"
 #include "proto/event.pb.h"
 #include "query/engine/scan_body.h"
+#include "query/engine/scan_visible.h"
 #include "query/engine/verdicts.h"
-#include "query/index/format/fields.h"
 #include "schema/schemas.h"
 
-#define SOURCE_BIT EVENT_TOP_BIT(sluice_v1_Event_source_tag)
 #define SCALE_BITS(Message)                                                                        \
     (EVENT_DETAIL_BIT(sluice_v1_##Message##_price_scale_tag) |                                     \
      EVENT_DETAIL_BIT(sluice_v1_##Message##_size_scale_tag))
@@ -27,9 +26,7 @@ struct scanning {
     struct scan *scan;
     const struct query *query;
     uint32_t pattern_fields;
-    uint32_t place_end; /* the query ends before it */
-    uint32_t withdrawals_n;
-    const struct withdrawal **withdrawal; /* those that meet the stripe's records */
+    struct sight sight;
     uint8_t *is_watched;                  /* by symbol; NULL: all are */
     uint32_t watched_first, watched_last; /* no symbol outside of these is watched */
     unsigned type;                        /* of the current chunk */
@@ -139,61 +136,17 @@ static int find_watched(struct scanning *g)
     return 0;
 }
 
-static int find_withdrawals(struct scanning *g)
-{
-    const struct withdrawn *list = query_withdrawn(g->query);
-    const struct part *part = g->scan->part;
-    uint32_t room = 0;
-
-    for (uint32_t i = 0; i < withdrawn_count(list); i++) {
-        const struct withdrawal *w = &list->at[i];
-
-#ifdef PLANT_SCAN_SHOWS_WITHDRAWN
-        continue;
-#endif
-        if (!withdrawal_meets(w, part->first, part->next - 1) ||
-            w->scope.from_ns > part->time_max || withdrawal_last_ns(w) < part->time_min)
-            continue;
-        if (!ALLOC_GROW(g->withdrawal, room, g->withdrawals_n + 1))
-            return -ENOMEM;
-        g->withdrawal[g->withdrawals_n++] = w;
-    }
-    return 0;
-}
-
-static uint32_t place_of_record(const struct stripe *t, uint64_t index)
-{
-    const uint64_t number = MAX(index, t->first) - t->first;
-
-    return number < t->records ? t->record[number].first_place : t->events;
-}
-
-/* The first place that has not expired for this type. The log's time never runs backwards. */
-static uint32_t first_place(const struct scanning *g, uint8_t type)
-{
-    const struct stripe *t = g->scan->stripe;
-    const struct expiry *x = g->query->expiry;
-    uint64_t index = MAX(t->first, g->query->first);
-
-    while (x != NULL && index < t->first + t->records &&
-           !expiry_sees(x, index, t->record[index - t->first].time_ns, type))
-        index++;
-    return place_of_record(t, index);
-}
-
-static bool wants_chunk(const struct scanning *g, const struct stripe_chunk *c)
+static bool wants_chunk(struct scanning *g, const struct stripe_chunk *c)
 {
     const struct scan_wish *w = &g->scan->wish;
-    const struct query *q = g->query;
     bool is_watched = g->is_watched == NULL;
 
     if (c->time_max < w->from_ns || c->time_min >= w->to_ns || c->run[0].symbol > g->watched_last ||
-        c->run[c->runs - 1].symbol < g->watched_first ||
-        (q->types > 0 && memchr(q->type, c->type, q->types) == NULL))
+        c->run[c->runs - 1].symbol < g->watched_first || !sight_use_type(&g->sight, c->type))
         return false;
     for (const struct stripe_run *run = c->run; !is_watched && run < c->run + c->runs; run++)
         is_watched = g->is_watched[run->symbol];
-    return is_watched && first_place(g, c->type) < g->place_end;
+    return is_watched && g->sight.first_place < g->sight.end_place;
 }
 
 static int begin(struct scanning *g, struct scan *s)
@@ -203,25 +156,19 @@ static int begin(struct scanning *g, struct scan *s)
 
     g->scan = s;
     g->query = q;
-    g->withdrawals_n = 0;
     g->type = BLOCK_TYPES;
-    g->withdrawal = NULL;
     g->is_watched = NULL;
     if (e < 0)
         return e;
     s->stripe = s->directory->data;
-    g->place_end = place_of_record(s->stripe, MIN(q->last, s->part->next - 1) + 1);
+    sight_begin(&g->sight, s);
     g->pattern_fields = verdicts_fields(q);
     s->fields = q->match != NULL && g->pattern_fields == 0 ? UINT32_MAX
                                                            : s->wish.fields | g->pattern_fields;
-    return find_watched(g) ?: find_withdrawals(g);
+    return find_watched(g);
 }
 
-static void end(struct scanning *g)
-{
-    free(g->withdrawal);
-    free(g->is_watched);
-}
+static void end(struct scanning *g) { free(g->is_watched); }
 
 /* --- the rows of a chunk ---------------------------------------------------------------------- */
 
@@ -344,10 +291,10 @@ static int select_times(struct scanning *g, const struct stripe_chunk *c)
 
 static int select_places(struct scanning *g, const struct stripe_chunk *c)
 {
-    const uint32_t first = first_place(g, c->type);
+    const struct sight *v = &g->sight;
 
-    return first > 0 || g->place_end < g->scan->stripe->events
-               ? select_range(g, STRIPE_PLACE, first, g->place_end)
+    return v->first_place > 0 || v->end_place < g->scan->stripe->events
+               ? select_range(g, STRIPE_PLACE, v->first_place, v->end_place)
                : 0;
 }
 
@@ -417,73 +364,6 @@ static void list_rows(const struct scanning *g, struct scan_row *restrict ret)
     }
 }
 
-static bool wants_source(const struct query *q, const uint8_t *text, size_t bytes)
-{
-    for (unsigned i = 0; i < q->sources; i++)
-        if (strlen(q->source[i].text) == bytes && memcmp(q->source[i].text, text, bytes) == 0)
-            return true;
-    return q->sources == 0;
-}
-
-/* For a row that is not plain, or that a withdrawal may hide. Returns 1, 0 or an error. */
-static int wants_event(const struct scanning *g, const struct scan_row *row)
-{
-    struct scan *s = g->scan;
-    const uint32_t fields = (row->flags & ROW_IS_PLAIN) != 0 ? SOURCE_BIT : EVENT_ALL_FIELDS;
-    const uint64_t flags = stripe_value(&s->vector[row->chunk][STRIPE_FLAGS], row->row);
-    const int bytes =
-        stripe_restore_event(s->reader, row->chunk, row->row, row->symbol, fields, s->event.data);
-    const uint64_t index = g->withdrawals_n > 0 ? scan_place(s, row).index : 0;
-    struct index_fields f;
-
-    if (bytes < 0)
-        return bytes;
-    for (uint32_t i = 0; i < g->withdrawals_n; i++)
-        if (withdrawal_has_event(g->withdrawal[i], index, s->event.data, (size_t)bytes))
-            return 0;
-    index_fields_read(&f, s->event.data, (size_t)bytes);
-    index_fields_decide(&f, (flags & DESC_ARRIVAL) == 0);
-    const bool amends = f.amends && s->stripe->chunk[row->chunk].type == sluice_v1_EventType_TRADE;
-
-    return g->query->amendments != (amends ? AMENDMENTS_NONE : AMENDMENTS_ONLY) &&
-           wants_source(g->query, f.source, f.source_bytes);
-}
-
-/* Keeps the rows of the wanted sources and kinds that no withdrawal hides. Returns their number, or
- * an error. */
-static int keep_visible(const struct scanning *g, struct scan_row *row, uint32_t n, bool are_plain)
-{
-    const struct query *q = g->query;
-    const struct stripe_vector *source =
-        scan_column(g->scan, row->chunk, SCAN_EVENT, sluice_v1_Event_source_tag);
-    uint64_t last_source = UINT64_MAX;
-    bool is_wanted = q->amendments != AMENDMENTS_ONLY;
-    int kept = 0;
-
-    if (q->sources == 0 && g->withdrawals_n == 0 &&
-        (q->amendments == AMENDMENTS_TOO || (are_plain && is_wanted)))
-        return (int)n;
-    for (uint32_t i = 0; i < n; i++) {
-        int e;
-
-        if ((row[i].flags & ROW_IS_PLAIN) == 0 || g->withdrawals_n > 0) {
-            if ((e = wants_event(g, &row[i])) < 0)
-                return e;
-        } else if (q->sources > 0 && q->amendments != AMENDMENTS_ONLY &&
-                   stripe_value(source, row[i].row) != last_source) {
-            const struct wire text = stripe_text(source, row[i].row);
-
-            last_source = stripe_value(source, row[i].row);
-            e = is_wanted = wants_source(q, text.at, wire_left(&text));
-        } else {
-            e = is_wanted;
-        }
-        row[kept] = row[i];
-        kept += e;
-    }
-    return kept;
-}
-
 /* Adds the selected rows to the result, if they are visible, and loads the reader's columns. */
 static int add_rows(struct scanning *g, const struct stripe_chunk *c)
 {
@@ -491,17 +371,15 @@ static int add_rows(struct scanning *g, const struct stripe_chunk *c)
     struct scan_selection *rows = &g->rows;
     const bool are_plain = (rows->flags_of_all & ROW_IS_PLAIN) != 0;
     struct scan_row *row = s->spare + s->rows;
-    int n =
-        load(g, !are_plain
-                    ? UINT32_MAX
-                    : STRIPE_WITH_TIMES | (s->fields & EVENT_ENRICHMENT) |
-                          (g->query->sources > 0 || g->withdrawals_n > 0 ? SOURCE_BIT : 0) |
-                          (s->wish.needs_places || g->withdrawals_n > 0 ? STRIPE_WITH_PLACES : 0));
+    int n = load(g, !are_plain ? UINT32_MAX
+                               : STRIPE_WITH_TIMES | (s->fields & EVENT_ENRICHMENT) |
+                                     sight_fields(&g->sight) |
+                                     (s->wish.needs_places ? STRIPE_WITH_PLACES : 0));
 
     if (n < 0)
         return n;
     list_rows(g, row);
-    if ((n = keep_visible(g, row, rows->selected.n, are_plain)) < 0)
+    if ((n = sight_keep(&g->sight, row, rows->selected.n, are_plain)) < 0)
         return n;
     if ((uint32_t)n < rows->selected.n) {
         for (int i = 0; i < n; i++)

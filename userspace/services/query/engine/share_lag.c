@@ -158,9 +158,8 @@ static int estimate(const struct backlog *b, const struct part *part, const stru
 static int tally_segment(const struct backlog *b, struct part *part, const struct share_lags *l,
                          struct tally *t)
 {
-    struct frame_reader reader = { .dir = parts_dir(b->parts) };
     struct part_index x;
-    int e = part_index_open(&x, &reader, part) ?: read_symbols(x.index, l->shares, t);
+    int e = part_index_open(&x, parts_dir(b->parts), part) ?: read_symbols(x.index, l->shares, t);
 
     if (e == 0 && needs_events(part, l, t)) {
         t->is_hurried = part->form != PART_PACKED && clock_monotonic_ns() > l->exact_until_ns;
@@ -174,10 +173,9 @@ static int tally_segment(const struct backlog *b, struct part *part, const struc
 static int tally_pack(const struct backlog *b, const struct part *part, const struct share_lags *l,
                       struct tally *t)
 {
-    struct frame_reader reader = { .dir = parts_dir(b->parts) };
     struct share_lags inner = *l;
     struct part_list segments;
-    int e = frames_list(&reader, &part->segment, part->first, UINT64_MAX, &segments);
+    int e = packs_list(parts_dir(b->parts), part, part->first, UINT64_MAX, &segments, NULL);
 
     inner.deadline_ns = UINT64_MAX; /* only a whole pack is remembered */
     inner.estimated = 0;

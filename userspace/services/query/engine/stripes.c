@@ -7,7 +7,6 @@
 #include <sys/param.h>
 
 #include "base/alloc.h"
-#include "cluster/columns/stripe_writer.h"
 #include "cluster/disk/packed.h"
 #include "query/engine/transcode.h"
 #include "query/index/risk/risk.h"
@@ -22,12 +21,6 @@ struct stripe_file {
     struct sealed_pack pack;
     struct sealed_file log; /* open once a stripe has to be transcoded from it */
 };
-
-/* A damaged index is built again, and the query goes on (run_again()). */
-static int index_failed(struct run *r, struct part *segment, int e)
-{
-    return opened_error(&(struct opened){ .part = segment }, r, e);
-}
 
 void stripe_file_put(struct stripe_file *f)
 {
@@ -55,11 +48,11 @@ static int file_open(struct stripe_file **ret, struct run *r, struct part *part)
     f->index = part->memory;
     f->log.fd = -1;
     if (!part_has_file(part))
-        return f->index != NULL ? 0 : frames_open_pack(&f->pack, &r->frames, s);
+        return f->index != NULL ? 0 : run_open_pack(r, part, &f->pack);
     e = index_open(&f->index, parts_dir(r->parts), s->epoch, s->first);
     if (e == 0 && memcmp(f->index->header.digest, part->digest, sizeof part->digest) != 0)
         e = -EILSEQ;
-    return index_failed(r, part, e);
+    return run_index_error(r, part, e);
 }
 
 /* --- listing ---------------------------------------------------------------------------------- */
@@ -95,7 +88,8 @@ static int list_add(struct listing *l, struct part *segment, const struct index_
     return 0;
 }
 
-static int list_of_index(struct listing *l, const struct index *x, struct part *part)
+static int list_of_index(struct listing *l, const struct index *x, struct part *part,
+                         uint64_t wanted)
 {
     struct index_cache cache;
     uint32_t number = 0;
@@ -107,18 +101,22 @@ static int list_of_index(struct listing *l, const struct index *x, struct part *
 
         if ((e = index_get_stripe(x, &cache, number, &row)) < 0)
             break;
-        e = row.first == next ? list_add(l, part, &row, false) : -EILSEQ;
+        if (row.first != next)
+            return -EILSEQ;
+        if ((wanted & index_stripe_bit(number)) != 0)
+            e = list_add(l, part, &row, false);
         next = row.next;
     }
     return e;
 }
 
 /* Divides the records as the writer of an index file would. */
-static int list_of_records(struct listing *l, const struct index *x, struct part *part)
+static int list_of_records(struct listing *l, const struct index *x, struct part *part,
+                           uint64_t wanted)
 {
     struct index_stripe row = { .first = part->first, .time_min = UINT64_MAX };
+    struct index_filling filling = { 0 };
     struct index_cache cache;
-    uint64_t payload_bytes = 0;
     int e = 0;
 
     cache.number = 0;
@@ -135,15 +133,24 @@ static int list_of_records(struct listing *l, const struct index *x, struct part
             row.time_max = MAX(row.time_max, record.time_max);
         }
         row.events += record.events;
-        payload_bytes += record.payload_bytes;
-        if (row.next < part->next &&
-            !stripe_is_full(row.next - row.first, row.events, payload_bytes))
+        const uint64_t bit = index_stripe_bit(filling.stripe);
+        const bool is_full = index_fill(&filling, record.events, record.payload_bytes);
+
+        if (!is_full && row.next < part->next)
             continue;
-        e = list_add(l, part, &row, true);
+        e = (wanted & bit) != 0 ? list_add(l, part, &row, true) : 0;
         row = (struct index_stripe){ .first = row.next, .next = row.next, .time_min = UINT64_MAX };
-        payload_bytes = 0;
     }
     return e;
+}
+
+static int list_of_segment(struct listing *l, const struct index *x, struct part *part)
+{
+    uint64_t wanted;
+
+    return query_stripes(l->run->query, x, &wanted)
+               ?: (index_has_stripes(&x->header) ? list_of_index : list_of_records)(l, x, part,
+                                                                                    wanted);
 }
 
 static struct index_stripe row_of_range(const struct pack_range *range)
@@ -200,7 +207,7 @@ static int list_of_pack(struct listing *l, const struct sealed_pack *p, struct p
         const struct pack_frame *f = pack_frame_of(p->pack, next);
 
         if (f == NULL || (g != NULL ? g->range.first : f->range.first) != next) {
-            l->run->frames.moved = true;
+            l->run->has_moved = true;
             return -ENOENT;
         }
         const struct index_stripe row = g != NULL ? row_of(g) : row_of_range(&f->range);
@@ -218,8 +225,7 @@ static int list_part(struct listing *l, struct part *part);
 static int list_of_segments(struct listing *l, const struct part *part)
 {
     struct part_list segments;
-    int e =
-        frames_list_segments(&l->run->frames, &part->segment, part->first, part->next, &segments);
+    int e = run_list_segments(l->run, part, part->first, part->next, &segments);
 
     for (size_t i = 0; e == 0 && i < segments.n; i++)
         e = run_wants(l->run, segments.at[i]) ? list_part(l, segments.at[i]) : 0;
@@ -231,16 +237,14 @@ static int list_part(struct listing *l, struct part *part)
 {
     struct stripe_file *f = NULL;
 
-    if (part->form != PART_INDEXED && part->form != PART_PACKED)
+    if (!part_is_segment(part))
         return list_of_segments(l, part);
     int e = file_open(&f, l->run, part);
 
     if (e == 0 && f->index == NULL)
         e = list_of_pack(l, &f->pack, part);
-    else if (e == 0 && index_has_stripes(&f->index->header))
-        e = index_failed(l->run, part, list_of_index(l, f->index, part));
     else if (e == 0)
-        e = index_failed(l->run, part, list_of_records(l, f->index, part));
+        e = run_index_error(l->run, part, list_of_segment(l, f->index, part));
     stripe_file_put(f);
     return e;
 }
@@ -248,7 +252,7 @@ static int list_part(struct listing *l, struct part *part)
 int stripes_list(struct run *r, struct part *part, struct part_list *ret)
 {
     struct listing l = { .run = r };
-    const int e = part->form != PART_FRAME ? list_part(&l, part) : 0;
+    const int e = list_part(&l, part);
 
     if (e < 0)
         parts_put(&l.list);
@@ -276,14 +280,14 @@ static int open_in_pack(struct stripe_input *in, struct run *r)
     if (range == NULL || (g == NULL) != in->part->is_transcoded ||
         range->first != in->part->first || range->last + 1 != in->part->stripe.next ||
         memcmp(p->segment->range.after, in->part->digest, sizeof in->part->digest) != 0) {
-        r->frames.moved = true;
+        r->has_moved = true;
         return -ENOENT;
     }
     if (part_hole(in->part) != NULL)
         return tiers_refuse_hole(part_hole(in->part));
     in->is_cold = sealed_pack_is_cold(p);
-    if (in->is_cold && in->transcoded == NULL && r->query->on_cold != NULL)
-        r->query->on_cold(r->query->on_cold_arg);
+    if (in->is_cold && in->transcoded == NULL)
+        run_tell_of_download(r);
     if (g == NULL)
         return 0;
     in->row = row_of(g);
@@ -401,7 +405,7 @@ int stripe_input_scores(const struct stripe_input *in, struct run *r, uint8_t *r
     int e;
 
     if (in->file->index != NULL)
-        return index_failed(r, in->part->whole, scores_of_index(in, ret));
+        return run_index_error(r, in->part->whole, scores_of_index(in, ret));
     memset(ret, RISK_UNKNOWN, in->row.events);
     e = summary_open_scores(&cached, parts_dir(r->parts), s, in->part->digest);
     if (e == 0) {
@@ -421,7 +425,7 @@ int stripe_input_failed(struct stripe_input *in, struct run *r, int e)
 {
     assert(e < 0);
     if (in->part->is_transcoded)
-        return e == -EBADMSG ? index_failed(r, in->part->whole, -EILSEQ) : e;
-    return in->file->index != NULL ? index_failed(r, in->part->whole, e)
+        return e == -EBADMSG ? run_index_error(r, in->part->whole, -EILSEQ) : e;
+    return in->file->index != NULL ? run_index_error(r, in->part->whole, e)
                                    : sealed_stripe_failed(&in->of_pack, e);
 }

@@ -5,16 +5,16 @@
  * Thread:  that of the query. A task of the pool may use an input that is not cold, or its
  *          source `of_cache`.
  * Memory:  the directories of stripes are kept in store/unpacked.h.
- * Errors:  as frames.h.
+ * Errors:  as packs.h.
  */
 #ifndef SLUICE_STORE_QUERY_STRIPES_H
 #define SLUICE_STORE_QUERY_STRIPES_H
 
-#include "query/engine/selection.h"
+#include "query/engine/opened.h"
 #include "query/index/stripes.h"
 
 /* Lists the stripes of a part, in the order of the log. A part of several packed segments has those
- * of all. */
+ * of all. Stripes that have none of the query's symbols may be left out. */
 int stripes_list(struct run *r, struct part *part, struct part_list *ret);
 
 /* The open file of a segment, which the inputs of its stripes share. */

@@ -86,3 +86,29 @@ int query_has_row(const struct query *q, const struct index *x)
 {
     return query_rows(q, x, is_a_row, NULL);
 }
+
+struct found_stripes {
+    const struct index *index;
+    uint64_t bits;
+};
+
+static int add_stripes(void *found, uint32_t row)
+{
+    struct found_stripes *f = found;
+    struct index_symbol symbol;
+    const int e = index_get_symbol(f->index, row, &symbol);
+
+    f->bits |= e == 0 ? symbol.stripes : 0;
+    return e;
+}
+
+int query_stripes(const struct query *q, const struct index *x, uint64_t *ret)
+{
+    const bool wants_all = q->symbols == 0 || query_has_watch_list(q);
+    struct found_stripes found = { .index = x, .bits = wants_all ? UINT64_MAX : 0 };
+    const int e = wants_all ? 0 : query_rows(q, x, add_stripes, &found);
+
+    if (e == 0)
+        *ret = found.bits;
+    return e;
+}

@@ -38,4 +38,8 @@ int query_rows(const struct query *q, const struct index *x, int (*each)(void *a
 /* Has the index any such row? Returns 1, 0 or an error. */
 int query_has_row(const struct query *q, const struct index *x);
 
+/* Gives the index_stripe_bit() of the index's stripes that may have the query's symbols. For a
+ * watch list those are all, because looking its symbols up would take longer than it saves. */
+int query_stripes(const struct query *q, const struct index *x, uint64_t *ret);
+
 #endif

@@ -8,6 +8,7 @@
 
 #include "cluster/columns/stripe_writer.h"
 #include "cluster/disk/packed.h"
+#include "query/engine/fetch.h"
 
 /* Opening a writer takes longer than a stripe of so few events, and such a stripe leaves it small.
  * A query of a live feed makes one for the records since the query before. */
@@ -53,38 +54,25 @@ static int end(struct unpacked **ret, const struct part *stripe, struct stripe_w
     return *ret != NULL ? 0 : -ENOMEM;
 }
 
-/* After a cut of the log, another record may stand in the place of the one that was indexed. */
-static int add_record(struct stripe_writer *w, const struct sealed_file *segment, uint64_t index,
-                      const struct index_record *row, void *buf)
-{
-    struct log_record record;
-    const void *payload;
-    const int e =
-        sealed_read_record(segment, row->page * (uint64_t)LOG_ALIGN, index, buf, &record, &payload);
-
-    if (e < 0)
-        return e;
-    if (record.term != row->term || record.payload_bytes != row->payload_bytes)
-        return -EILSEQ;
-    return stripe_writer_add(w, &record, payload, NULL);
-}
-
 int transcode_segment(struct unpacked **ret, const struct part *stripe, const struct index *x,
                       const struct sealed_file *segment)
 {
-    void *buf = malloc(LOG_RECORD_BYTES_MAX);
+    struct fetch_buffer buffer;
     struct stripe_writer *w = NULL;
     struct index_cache cache;
-    int e = buf != NULL ? begin(&w, stripe) : -ENOMEM;
+    int e = fetch_buffer_init(&buffer) ?: begin(&w, stripe);
 
     cache.number = 0;
     for (uint64_t index = stripe->first; e == 0 && index < stripe->stripe.next; index++) {
         struct index_record row;
+        struct log_record record;
+        const void *payload;
 
         e = index_get_record_next(x, &cache, (uint32_t)(index - x->header.first), &row);
-        e = e == -EILSEQ ? -EBADMSG : e ?: add_record(w, segment, index, &row, buf);
+        e = e == -EILSEQ ? -EBADMSG : e;
+        e = e ?: fetch_record(&buffer, segment, index, &row, &record, &payload) ?: stripe_writer_add(w, &record, payload, NULL);
     }
-    free(buf);
+    fetch_buffer_fini(&buffer);
     return end(ret, stripe, w, e);
 }
 

@@ -4,7 +4,7 @@
  *
  * Thread:  any. Only a pack in the bucket, or a segment that has moved into a pack, makes it wait.
  * Memory:  that of a stripe's writer. The result is kept in store/unpacked.h.
- * Errors:  as frames.h.
+ * Errors:  as packs.h.
  */
 #ifndef SLUICE_QUERY_ENGINE_TRANSCODE_H
 #define SLUICE_QUERY_ENGINE_TRANSCODE_H

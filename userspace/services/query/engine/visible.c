@@ -4,7 +4,6 @@
 #include "query/engine/visible.h"
 
 #include <assert.h>
-#include <errno.h>
 #include <sys/param.h>
 #include <xxhash.h>
 
@@ -45,38 +44,4 @@ struct unpacked_key visible_key(const struct opened *o, const struct query *q,
     assert(opened_is_whole(o, q));
     sha256(digest, o->part->digest, sizeof o->part->digest, inputs, sizeof inputs);
     return unpacked_key(o->part->first, digest, kind, number);
-}
-
-static int needs_frames(void *arg, const struct opened *o, bool *totals_suffice)
-{
-    *totals_suffice = false;
-    return 0;
-}
-
-/* Walks the part with another query in place of the run's own. */
-static int walk_with(struct run *r, const struct query *q, const struct aggregate *a,
-                     struct part *part)
-{
-    const struct query *asked = r->query;
-
-    r->query = q;
-    const int e = run_aggregate_part(r, a, part);
-
-    r->query = asked;
-    return e;
-}
-
-int visible_walk(struct run *r, struct part *part, struct whole_minutes minutes,
-                 int (*add)(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns),
-                 void *arg)
-{
-    struct query q = *r->query;
-
-    q.from_ns = minutes.from_ns;
-    q.to_ns = minutes.to_ns;
-    q.skips = NULL; /* the part was not skipped, and its correction must be complete */
-    q.hole = NULL;
-    const int e = walk_with(r, &q, &(struct aggregate){ add, needs_frames, arg, NULL }, part);
-
-    return e == -ENODATA ? -EILSEQ : e; /* run_aggregate() would take it for a missing summary */
 }

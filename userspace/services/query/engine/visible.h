@@ -8,7 +8,7 @@
 #ifndef SLUICE_STORE_QUERY_VISIBLE_H
 #define SLUICE_STORE_QUERY_VISIBLE_H
 
-#include "query/engine/selection.h"
+#include "query/engine/opened.h"
 
 /* The whole minutes of a range in a part. A bound beyond the part's events is 0 or UINT64_MAX, so
  * that queries for different ranges can share a correction. Empty if from_ns >= to_ns. */
@@ -23,10 +23,5 @@ struct whole_minutes visible_minutes(const struct part *part, uint64_t from_ns, 
 struct unpacked_key visible_key(const struct opened *o, const struct query *q,
                                 struct whole_minutes minutes, enum unpacked_kind kind,
                                 uint32_t number);
-
-/* Calls add() for these minutes with the part's index, or with each frame of a packed segment. */
-int visible_walk(struct run *r, struct part *part, struct whole_minutes minutes,
-                 int (*add)(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns),
-                 void *arg);
 
 #endif

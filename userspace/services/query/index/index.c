@@ -58,8 +58,7 @@ static bool header_is_good(const struct index_header *h, uint64_t file_bytes)
              h->events <= rows_room(h, SECTION_SCORES, 1))) &&
            h->kinds <= rows_room(h, SECTION_KINDS, sizeof(struct index_kind)) &&
            h->symbols + 2ull <= rows_room(h, SECTION_SYMBOLS, sizeof(struct index_symbol_row)) &&
-           h->section[SECTION_TIMES].pages >= (h->section[SECTION_EVENTS].pages + 510u) / 511u &&
-           h->time_min <= h->time_max && index_low_bits(h) < 64;
+           h->time_min <= h->time_max;
 }
 
 static int take_header(struct index *x, const struct index_page *p, uint64_t file_bytes)
@@ -248,26 +247,6 @@ int index_get_record_next(const struct index *x, struct index_cache *cache, uint
     return index_get_row_next(x, cache, SECTION_RECORDS, number, sizeof *ret, ret);
 }
 
-int index_get_sum_next(const struct index *x, struct index_cache *cache, uint64_t piece,
-                       uint32_t *ret)
-{
-    uint32_t rows = INDEX_ROWS(*ret), page = (uint32_t)(piece / rows),
-             at = x->header.section[SECTION_SUMS].page + page;
-    int e = 0;
-
-    if (piece >= rows_room(&x->header, SECTION_SUMS, sizeof *ret))
-        return -EILSEQ;
-    if (x->image == NULL && cache->number != page + 1) {
-        e = file_read(x->file, &cache->page, INDEX_PAGE_BYTES, at * (uint64_t)INDEX_PAGE_BYTES);
-        cache->number = e == 0 ? page + 1 : 0;
-    }
-    if (e == 0)
-        memcpy(ret,
-               (x->image != NULL ? x->image + at : &cache->page)->data + piece % rows * sizeof *ret,
-               sizeof *ret);
-    return e == -EIO ? -EILSEQ : e;
-}
-
 int index_get_record(const struct index *x, uint32_t number, struct index_record *ret)
 {
     struct index_cache cache;
@@ -309,7 +288,7 @@ static int get_symbol(const struct index *x, struct index_cache *cache, uint32_t
     if (e < 0)
         return e;
     memset(mempcpy(ret->name, row.name, sizeof row.name), 0, sizeof ret->name - sizeof row.name);
-    memcpy((char *)ret + offsetof(struct index_symbol, events_at), row.rest, sizeof row.rest);
+    memcpy((char *)ret + offsetof(struct index_symbol, stripes), row.rest, sizeof row.rest);
     if (ret->name_bytes <= sizeof row.name)
         return 0;
     e = index_get_row_next(x, cache, SECTION_SYMBOLS, row.longer.end_row, sizeof end, end);
@@ -327,6 +306,8 @@ int index_get_symbol_next(const struct index *x, struct index_cache *cache, uint
 
     if (e < 0)
         return e;
+    if (x->totals != NULL || x->header.version < 6)
+        ret->stripes = UINT64_MAX;
     return ret->name_bytes > sizeof ret->name || ret->price_scale > DECIMAL_SCALE_MAX ||
                    ret->size_scale > DECIMAL_SCALE_MAX
                ? -EILSEQ
@@ -435,7 +416,7 @@ int index_get_state(const struct index *x, uint8_t **ret, size_t *ret_bytes)
     return 0;
 }
 
-/* --- events ----------------------------------------------------------------------------------- */
+/* --- counts and bars -------------------------------------------------------------------------- */
 
 static uint64_t page_of(uint64_t place) { return place / INDEX_PAGE_BYTES; }
 static uint32_t offset_of(uint64_t place) { return (uint32_t)(place % INDEX_PAGE_BYTES); }
@@ -451,12 +432,8 @@ static int find_list(const struct index *x, struct index_cache *cache, uint32_t 
 
     if (e < 0)
         return e;
-    *ret_begin = s == SECTION_EVENTS   ? row->events_at
-                 : s == SECTION_COUNTS ? row->counts_at
-                                       : row->bars_at;
-    *ret_end = s == SECTION_EVENTS   ? next.events_at
-               : s == SECTION_COUNTS ? next.counts_at
-                                     : next.bars_at;
+    *ret_begin = s == SECTION_COUNTS ? row->counts_at : row->bars_at;
+    *ret_end = s == SECTION_COUNTS ? next.counts_at : next.bars_at;
     /* The first entry of a list may have begun a page behind the place where its row was written.
      */
     return *ret_begin <= *ret_end && page_of(*ret_end) < INDEX_PAGES_MAX &&
@@ -464,200 +441,6 @@ static int find_list(const struct index *x, struct index_cache *cache, uint32_t 
                ? 0
                : -EILSEQ;
 }
-
-/* Reads page `number` of the list, and the pages behind it: reading several takes little longer. */
-static int get_events_page(struct index_cursor *c, uint64_t number, const struct index_page **ret)
-{
-    uint32_t at = c->index->header.section[SECTION_EVENTS].page + (uint32_t)number;
-    uint64_t first = page_of(c->begin), last = page_of(c->end),
-             pages = c->index->header.section[SECTION_EVENTS].pages;
-    int e;
-
-    if (c->index->image != NULL || number >= pages || first == last)
-        return get_page(c->index, SECTION_EVENTS, number, c->ahead, ret);
-    if (at < c->ahead_first || at >= c->ahead_first + c->ahead_n) {
-        last = last < pages ? last : pages - 1;
-        if (c->newest_first)
-            first = number - first < INDEX_PAGES_AHEAD ? first : number + 1 - INDEX_PAGES_AHEAD;
-        else
-            first = number;
-        if (c->newest_first || last < number)
-            last = number;
-        if (last - first >= INDEX_PAGES_AHEAD)
-            last = first + INDEX_PAGES_AHEAD - 1;
-        c->ahead_first = at - (uint32_t)(number - first);
-        c->ahead_n = (uint32_t)(last - first) + 1;
-        e = file_read(c->index->file, c->ahead, c->ahead_n * sizeof *c->ahead,
-                      c->ahead_first * (uint64_t)INDEX_PAGE_BYTES);
-        if (e < 0) {
-            c->ahead_n = 0;
-            return e == -EIO ? -EILSEQ : e;
-        }
-    }
-    *ret = &c->ahead[at - c->ahead_first];
-    return page_is_good(*ret, c->index->seed, at) ? 0 : -EILSEQ;
-}
-
-/* The numbers of an entry of events, as they are stored. */
-struct entry {
-    uint64_t time_ns, step, kind, symbol;
-};
-
-static bool read_old_entry(struct wire *w, struct entry *ret)
-{
-    return wire_varint(w, &ret->time_ns) && wire_varint(w, &ret->step) &&
-           wire_varint(w, &ret->kind) &&
-           (ret->symbol == INDEX_ALL ? wire_varint(w, &ret->symbol) : copy_skip_old(w));
-}
-
-static bool read_entry_of_all(struct wire *w, const struct index_header *h, struct entry *ret)
-{
-    const unsigned bits = index_low_bits(h), kind_bits = index_bits(h->kinds);
-    unsigned __int128 v;
-    uint64_t low;
-
-    if (!pack_take_wide(w, &v) || v >> bits > UINT64_MAX)
-        return false;
-    low = (uint64_t)v & ((1ull << bits) - 1);
-    ret->time_ns = (uint64_t)(v >> bits);
-    ret->symbol = low >> 1 >> kind_bits;
-    ret->kind = low >> 1 & ((1ull << kind_bits) - 1);
-    ret->step = pack_sign(1);
-    return !(low & 1) || wire_varint(w, &ret->step);
-}
-
-/* Decodes the list's entries in page `number`. */
-static int load_events(struct index_cursor *c, uint64_t number)
-{
-    const struct index *x = c->index;
-    uint64_t time_ns = x->header.time_min, place = 0;
-    const struct index_page *page;
-    struct copy *room = (struct copy *)c->copies;
-    struct copy_history history = { 0 };
-    struct wire w;
-    int e = get_events_page(c, number, &page);
-
-    if (e < 0)
-        return e;
-    w.at = page->data + (number == page_of(c->begin) ? offset_of(c->begin) : 0);
-    w.end = page->data + (number == page_of(c->end) ? offset_of(c->end) : page->used);
-    c->page = (uint32_t)number;
-    c->n = 0;
-    while (w.at < w.end && c->n < INDEX_PAGE_EVENTS_MAX) {
-        struct entry v = { .symbol = c->symbol };
-        const struct copy *copy = NULL;
-        bool good;
-
-        if (x->header.version < 4) {
-            good = read_old_entry(&w, &v);
-        } else if (c->symbol == INDEX_ALL) {
-            good = read_entry_of_all(&w, &x->header, &v);
-        } else if ((good = (uint8_t *)room - c->copies <= INDEX_COPIES_BYTES &&
-                           wire_varint(&w, &v.time_ns) && wire_varint(&w, &v.step) &&
-                           copy_unpack(&w, room, &history))) {
-            v.kind = room->layout.kind;
-            copy = room->layout.bytes > 0 ? room : NULL;
-        }
-        time_ns += v.time_ns;
-        place += (uint64_t)wire_unzigzag(v.step);
-        if (!good || place >> INDEX_SLOT_BITS >= x->header.next - x->header.first ||
-            v.kind >= x->header.kinds || v.symbol > x->header.symbols || time_ns < v.time_ns)
-            return -EILSEQ;
-        c->event[c->n++] = (struct index_event){
-            .time_ns = time_ns,
-            .record = (uint32_t)(place >> INDEX_SLOT_BITS),
-            .slot = (uint32_t)(place & (BLOCK_EVENTS_MAX - 1)),
-            .kind = (uint32_t)v.kind,
-            .symbol = (uint32_t)v.symbol,
-            .copy = copy,
-        };
-        if (copy != NULL)
-            room = (struct copy *)((uint8_t *)room + copy_room(copy->layout.bytes));
-    }
-    return w.at >= w.end ? 0 : -EILSEQ;
-}
-
-/* The last page behind the list's first one whose first entry is earlier than time_ns (newest:
- * not later), or else the first one. */
-static int find_page(const struct index_cursor *c, uint64_t time_ns, uint64_t *ret)
-{
-    uint64_t low = page_of(c->begin), high = page_of(c->end);
-    struct index_cache cache;
-
-    cache.number = 0;
-    while (low < high) {
-        uint64_t middle = low + (high - low + 1) / 2, first_ns;
-        int e;
-
-        /* If the list ends at the very beginning of a page, that page may not exist. */
-        if (middle == page_of(c->end) && offset_of(c->end) == 0) {
-            high = middle - 1;
-            continue;
-        }
-        e = index_get_row_next(c->index, &cache, SECTION_TIMES, (uint32_t)middle, sizeof first_ns,
-                               &first_ns);
-        if (e < 0)
-            return e;
-        if (first_ns < time_ns || (c->newest_first && first_ns == time_ns))
-            low = middle;
-        else
-            high = middle - 1;
-    }
-    *ret = low;
-    return 0;
-}
-
-int index_cursor_open(struct index_cursor *c, const struct index *x, uint32_t symbol,
-                      uint64_t time_ns, bool newest_first)
-{
-    struct index_symbol row;
-    uint64_t page;
-    int e;
-
-    c->index = x;
-    c->symbol = symbol;
-    c->newest_first = newest_first;
-    c->at = c->n = 0;
-    c->page = 0;
-    c->ahead_n = 0;
-    e = find_list(x, &(struct index_cache){ .number = 0 }, symbol, SECTION_EVENTS, &row, &c->begin,
-                  &c->end);
-    if (e < 0 || row.events == 0) {
-        c->end = c->begin;
-        return e;
-    }
-    e = find_page(c, time_ns, &page);
-    if (e == 0)
-        e = load_events(c, page);
-    if (e < 0)
-        return e;
-    while (c->at < c->n && (c->event[c->at].time_ns < time_ns ||
-                            (newest_first && c->event[c->at].time_ns == time_ns)))
-        c->at++;
-    return 0;
-}
-
-int index_cursor_next(struct index_cursor *c, const struct index_event **ret)
-{
-    int e;
-
-    if (c->begin == c->end)
-        return 0;
-    while (c->newest_first ? c->at == 0 : c->at == c->n) {
-        if (c->newest_first ? c->page == page_of(c->begin) : c->page >= page_of(c->end))
-            return 0;
-        if (!c->newest_first && c->page + 1ull == page_of(c->end) && offset_of(c->end) == 0)
-            return 0;
-        e = load_events(c, c->newest_first ? c->page - 1ull : c->page + 1ull);
-        if (e < 0)
-            return e;
-        c->at = c->newest_first ? c->n : 0;
-    }
-    *ret = &c->event[c->newest_first ? --c->at : c->at++];
-    return 1;
-}
-
-/* --- counts and bars -------------------------------------------------------------------------- */
 
 int index_list_move(struct index_list *l, uint32_t symbol)
 {

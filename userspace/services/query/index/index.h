@@ -1,9 +1,8 @@
 /*
  * index.h - reads an index (format.h), from its file or from memory.
  *
- * Thread:  an open index never changes: any number of threads may ask. A cursor has one owner.
- * Memory:  a page for each index, and up to 80 KiB more for one that is read much; some
- *           100 KiB for a cursor.
+ * Thread:  an open index never changes: any number of threads may ask. A list has one owner.
+ * Memory:  a page for each index, and up to 80 KiB more for one that is read much.
  * Errors:  -EILSEQ: the index is damaged, or of another segment; the caller builds it anew.
  */
 #ifndef SLUICE_STORE_INDEX_INDEX_H
@@ -14,7 +13,6 @@
 
 #include "base/decimal.h"
 #include "query/index/format/bits.h"
-#include "query/index/format/copy.h"
 #include "query/index/format/format.h"
 
 struct index {
@@ -31,7 +29,7 @@ struct index {
  * the system's error. The caller compares header.digest to see whether the segment has changed
  * since. */
 int index_open(struct index **ret, int dir, uint64_t epoch, uint64_t first);
-/* Opens an image from index_build_end() in memory, and owns it from then on, also on failure. */
+/* Opens an image from index_build_write() in memory, and owns it from then on, also on failure. */
 int index_take(struct index **ret, void *image, size_t bytes);
 void index_close(struct index *x); /* safe on NULL */
 /* Reads all pages, and checks them. */
@@ -56,10 +54,6 @@ int index_get_symbol_next(const struct index *x, struct index_cache *cache, uint
 /* The same for a row of any section. */
 int index_get_row_next(const struct index *x, struct index_cache *cache, enum index_section s,
                        uint32_t number, uint32_t bytes, void *ret);
-/* The checksum of the piece with that number in the segment. Its page is not checked, because no
- * piece fits the sum of another one. */
-int index_get_sum_next(const struct index *x, struct index_cache *cache, uint64_t piece,
-                       uint32_t *ret);
 /* Finds a symbol's row. Returns 1 with the row's number, 0 if no event has the symbol, or an
  * error. */
 int index_find_symbol(const struct index *x, const char *name, size_t bytes, uint32_t *ret);
@@ -74,38 +68,6 @@ int index_get_scores(const struct index *x, struct index_cache *cache, uint32_t 
 int index_get_state(const struct index *x, uint8_t **ret, size_t *ret_bytes);
 
 #define INDEX_ALL 0u /* the row of all symbols together */
-
-/* --- events of a row, by time ----------------------------------------------------------------- */
-
-struct index_event {
-    uint64_t time_ns;
-    uint32_t record, slot;
-    uint32_t kind;
-    uint32_t symbol;         /* its row */
-    const struct copy *copy; /* the cursor's; NULL: the event is in the log only */
-};
-
-#define INDEX_PAGES_AHEAD 8u
-
-struct index_cursor {
-    const struct index *index;
-    uint32_t symbol;
-    bool newest_first;
-    uint64_t begin, end;  /* places of the list */
-    uint32_t page, pages; /* the one in memory; those of the section */
-    uint32_t at, n;
-    uint32_t ahead_first, ahead_n; /* pages of the file that are in `ahead` */
-    struct index_event event[INDEX_PAGE_EVENTS_MAX];
-    alignas(8) uint8_t copies[INDEX_COPIES_BYTES + sizeof(struct copy) + COPY_BYTES_MAX];
-    struct index_page ahead[INDEX_PAGES_AHEAD];
-};
-
-/* Starts at the first event at time_ns or later. newest_first: starts at the last event at time_ns
- * or earlier, and goes backwards. */
-int index_cursor_open(struct index_cursor *c, const struct index *x, uint32_t symbol,
-                      uint64_t time_ns, bool newest_first);
-/* Returns 1 and the event, borrowed until the next call; 0 at the end, or an error. */
-int index_cursor_next(struct index_cursor *c, const struct index_event **ret);
 
 /* --- counts and bars of a row, by minute ------------------------------------------------------ */
 

@@ -109,7 +109,7 @@ static int check_copy(int dir, const struct sealed_segment *s, uint64_t origin,
 static const char *explain(int e)
 {
     return e == -ETIME || e == -ETIMEDOUT ? "it is too slow"
-           : e == -EOPNOTSUPP             ? "it runs another release"
+           : e == -EOPNOTSUPP             ? "the nodes run different releases"
            : e == -EILSEQ                 ? "its index is damaged"
            : e == -EXDEV                  ? "its index is of other records"
            : e == -ERANGE                 ? "its risk scores begin at another record"

@@ -29,16 +29,15 @@
     (100 * NS_PER_MS) /* between two looks under load, while the cache has the records */
 #define AWAIT_NS                                                                                   \
     (7 * NS_PER_S) /* that another job waits for an index, beyond the wait for a copy */
-#define IDLE_NS      (5 * NS_PER_S) /* others may remove an index, without a change of the log */
-#define AGAIN_NS     (60 * NS_PER_S)
-#define JOURNAL_NS   (10 * NS_PER_S) /* after it could not be written */
-#define RENEW_NS     (5 * NS_PER_S)  /* between two looks, so that new segments get their turn */
-#define KEEP_NS      (3 * NS_PER_S)  /* of its memory: under load, the next segment is soon full */
-#define FINISH_NS    (5 * NS_PER_S)  /* that a stop spends on missing indexes, at most */
-#define CLAIM_NS     (10 * NS_PER_S) /* that it waits for a claim which does not move */
-#define LONG_BACKLOG 16u             /* segments */
-#define LOOK_SHARE   50u             /* a look takes at most this part of the time */
-#define SPARE_BYTES  (1u << 30)      /* with less on the disk, a pack needs the room more */
+#define IDLE_NS     (5 * NS_PER_S) /* others may remove an index, without a change of the log */
+#define AGAIN_NS    (60 * NS_PER_S)
+#define JOURNAL_NS  (10 * NS_PER_S) /* after it could not be written */
+#define RENEW_NS    (5 * NS_PER_S)  /* between two looks, so that new segments get their turn */
+#define KEEP_NS     (3 * NS_PER_S)  /* of its memory: under load, the next segment is soon full */
+#define FINISH_NS   (5 * NS_PER_S)  /* that a stop spends on missing indexes, at most */
+#define CLAIM_NS    (10 * NS_PER_S) /* that it waits for a claim which does not move */
+#define LOOK_SHARE  50u             /* a look takes at most this part of the time */
+#define SPARE_BYTES (1u << 30)      /* with less on the disk, a pack needs the room more */
 
 /* The indexer of this process, for other jobs. */
 static struct {
@@ -57,18 +56,15 @@ struct seen {
 };
 
 /* Risk scores need the order of the log, so the job reads one segment after the other. Meanwhile
- * the pool writes the index of the one before. In a long backlog, the pool also sorts its events.
- * That needs memory for the events of a second segment, which takes too long to get for a few. */
+ * the pool writes the index of the one before. */
 struct backlog {
     struct pool_queue queue;
     int dir;
-    bool is_long;
     struct draft {
-        struct index_build **build;
         struct seen *of;
         uint64_t origin;
-        uint8_t digest[SHA256_BYTES];
-        struct index_pieces pieces;
+        void *image; /* NULL once it is written */
+        size_t bytes;
         int failed;
     } slot[2];
 };
@@ -79,7 +75,6 @@ struct indexer {
     size_t seen_n;
     struct index_maker maker;
     struct index_loan loan;
-    struct index_build *second;         /* for a backlog */
     uint64_t worked_ns;                 /* when a step last had work */
     uint64_t claim, claim_ns;           /* the last claim that it waited for, and since when */
     bool awaits_offer;                  /* this step has stopped at a claimed segment */
@@ -171,21 +166,16 @@ static int note_index(struct indexer *x, struct seen *s, uint64_t origin, int e)
                     (unsigned long long)s->segment.first, explain(e));
 }
 
-static void sort_draft(struct draft *d)
-{
-    d->failed = d->failed ?: index_build_end_in_place(*d->build, d->digest, &d->pieces);
-}
-
 static void end_draft(void *arg, unsigned slot)
 {
     struct backlog *b = arg;
     struct draft *d = &b->slot[slot];
 
-    if (b->is_long)
-        sort_draft(d);
     pthread_mutex_lock(&writing);
-    d->failed = d->failed ?: index_write(b->dir, &d->of->segment, &d->pieces);
+    d->failed = d->failed ?: index_write(b->dir, &d->of->segment, d->image, d->bytes);
     pthread_mutex_unlock(&writing);
+    free(d->image);
+    d->image = NULL;
 }
 
 /* With the lock of `running`. Does its indexer take steps, or will it after a burst? */
@@ -224,7 +214,6 @@ bool indexer_await(int dir, const struct sealed_segment *s)
 
 void indexer_offer(int dir, const struct sealed_segment *s, const void *image, uint64_t bytes)
 {
-    const struct index_pieces pieces = index_pieces_of(image, bytes);
     char name[SEALED_NAME_BYTES];
     struct pack_range range;
     struct statvfs v;
@@ -235,7 +224,7 @@ void indexer_offer(int dir, const struct sealed_segment *s, const void *image, u
         return;
     sealed_index_name(s->epoch, s->first, name);
     if (!file_exists(dir, name))
-        (void)index_write(dir, s, &pieces);
+        (void)index_write(dir, s, image, bytes);
     pthread_mutex_unlock(&writing);
 }
 
@@ -266,22 +255,20 @@ static bool has_good_index(struct indexer *x, struct seen *s)
     return s->is_good;
 }
 
-static void free_builds(struct indexer *x)
+static void free_build(struct indexer *x)
 {
     index_build_close(x->maker.build);
-    index_build_close(x->second);
-    x->maker.build = x->second = NULL;
+    x->maker.build = NULL;
 }
 
 /* Saves an index that was made elsewhere, and is in memory. */
 static int save_image(struct indexer *x, struct seen *s, const struct index *index)
 {
-    const struct index_pieces pieces =
-        index_pieces_of(index->image, index->header.pages * (size_t)INDEX_PAGE_BYTES);
+    const size_t bytes = index->header.pages * (size_t)INDEX_PAGE_BYTES;
     int e;
 
     pthread_mutex_lock(&writing);
-    e = index_write(x->dir, &s->segment, &pieces);
+    e = index_write(x->dir, &s->segment, index->image, bytes);
     pthread_mutex_unlock(&writing);
     return note_index(x, s, index->header.risk_origin, e);
 }
@@ -311,7 +298,7 @@ static int take_offer(struct indexer *x, struct backlog *b, struct seen *s)
     if (offered != NULL) {
         e = take_draft(x, b) ?: save_offered(x, s, offered);
         handover_return(e == 0);
-        free_builds(x); /* the queries need that memory for the next segment */
+        free_build(x); /* the queries need that memory for the next segment */
     } else if (claim != 0 && claim <= s->segment.first) {
         if (claim != x->claim)
             x->claim_ns = job_now_ns(&x->job);
@@ -344,16 +331,6 @@ static uint64_t previous_origin(const struct indexer *x, const struct backlog *b
     return b->queue.tasks > 0 ? risk_origin(x->maker.risk) : s[-1].origin;
 }
 
-/* Gives a build the memory for events that the other one no longer needs. */
-static int take_memory(struct index_build **build, struct index_build *other)
-{
-    const int e = *build == NULL ? index_build_open(build, 0, 0) : 0;
-
-    if (e == 0 && other != NULL)
-        index_build_take_memory(*build, other);
-    return e;
-}
-
 /* Leaves a draft in the queue only if the next segment needs one, too. There is one at most, so the
  * files appear in the order of the log. */
 static int make_draft(struct indexer *x, struct backlog *b, struct seen *s)
@@ -363,10 +340,7 @@ static int make_draft(struct indexer *x, struct backlog *b, struct seen *s)
     int e;
 
     d->of = s;
-    d->failed = b->is_long ? 0 : take_memory(d->build, *b->slot[1 - slot].build);
-    d->failed = d->failed ?: index_gather(x->dir, &s->segment, &x->maker, d->build, d->digest);
-    if (!b->is_long)
-        sort_draft(d);
+    d->failed = index_make(x->dir, &s->segment, &x->maker, &d->image, &d->bytes);
     d->origin = d->failed == 0 ? risk_origin(x->maker.risk) : 0;
     if ((e = take_draft(x, b)) < 0)
         return e;
@@ -383,11 +357,10 @@ static void reserve(struct indexer *x, struct reservation *ret)
     budget_take(ret, BUDGET_INDEX, budget_index_bytes(), &x->job.thread.stop);
 }
 
-/* A node with little memory has one slot, so no draft is left in the queue that needs a build. */
 static void release(struct indexer *x, struct reservation *memory)
 {
     if (budget_is_tight())
-        free_builds(x);
+        free_build(x);
     budget_release(memory);
 }
 
@@ -599,9 +572,7 @@ static size_t count_lacking(const struct indexer *x)
 /* Each index needs the state at the end of the one before it. Returns 1 if there was work. */
 static int make_missing(struct indexer *x)
 {
-    struct backlog b = { .dir = x->dir,
-                         .is_long = count_lacking(x) >= LONG_BACKLOG,
-                         .slot = { { .build = &x->maker.build }, { .build = &x->second } } };
+    struct backlog b = { .dir = x->dir };
     int e = 0, worked = 0;
 
     pool_queue_init(&b.queue, budget_is_tight() ? 1 : 2, end_draft, &b);
@@ -620,6 +591,8 @@ static int make_missing(struct indexer *x)
     }
     assert(e < 0 || b.queue.tasks == 0);
     pool_cancel(&b.queue);
+    free(b.slot[0].image);
+    free(b.slot[1].image);
     return e ?: worked;
 }
 
@@ -643,12 +616,6 @@ static bool keep_scores(struct indexer *x)
     return worked;
 }
 
-static void free_memory(struct indexer *x)
-{
-    free_builds(x);
-    index_maker_rest(&x->maker);
-}
-
 static int step(void *arg, struct job *j)
 {
     struct indexer *x = arg;
@@ -667,7 +634,7 @@ static int step(void *arg, struct job *j)
     x->worked_ns = e > 0 ? job_now_ns(j) : x->worked_ns;
     is_busy = job_now_ns(j) < x->worked_ns + KEEP_NS;
     if (e < 0 || !is_busy)
-        free_memory(x);
+        index_maker_rest(&x->maker);
     if (took_ns * LOOK_SHARE > LOOK_NS)
         (void)job_sleep_until(j, job_now_ns(j) + took_ns * LOOK_SHARE - LOOK_NS);
     job_due(j, job_now_ns(j) + (is_busy ? MAX(BUSY_NS, took_ns * LOOK_SHARE) : IDLE_NS));
@@ -778,7 +745,7 @@ void indexer_stop(struct indexer *x)
     pthread_mutex_unlock(&running.lock);
     job_stop(&x->job);
     close(x->dir);
-    free_memory(x);
+    index_maker_rest(&x->maker);
     free(x->seen);
     free(x);
 }

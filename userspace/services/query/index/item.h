@@ -6,24 +6,21 @@
 
 #include <stdint.h>
 
-#define ITEMS_AHEAD 32
+#define ITEM_NO_TRADE UINT32_MAX
 
 struct item {
-    uint64_t time_ns, place;
-    uint32_t symbol, kind; /* numbers by first appearance */
-    uint32_t copy;
-    bool is_trade : 1;   /* the rest is 0 for other events */
-    bool is_special : 1; /* this and venue: see format/traits.h */
-    uint8_t venue;
-    uint8_t price_scale, size_scale;
-    int64_t price;
-    uint64_t size, sequence;
+    uint32_t minute;       /* since 1970 */
+    uint32_t symbol, kind; /* the build's numbers */
+    uint32_t trade;        /* its number among the build's trades, or ITEM_NO_TRADE */
 };
 
-/* Asks for the memory of an item that a pass will soon reach. It may be past the array's end. */
-static inline void item_prefetch_later(const struct item *item)
-{
-    __builtin_prefetch((const void *)((uintptr_t)item + ITEMS_AHEAD * sizeof *item));
-}
+struct item_trade {
+    uint64_t time_ns;
+    int64_t price;
+    uint64_t size, sequence;
+    uint8_t price_scale, size_scale;
+    uint8_t venue; /* this and the next: see format/traits.h */
+    bool is_special;
+};
 
 #endif

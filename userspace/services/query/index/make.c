@@ -60,44 +60,19 @@ int index_gather_begin(int dir, const struct sealed_walk *w, struct risk **risk,
     return e;
 }
 
-int index_gather_rest(int dir, const struct sealed_segment *s, struct sealed_walk *w,
-                      const struct index_maker *m, struct index_build *build)
+int index_gather_end(int dir, const struct sealed_segment *s, const struct sealed_walk *w,
+                     struct risk *risk, struct index_build *build, void **ret_image,
+                     size_t *ret_bytes)
 {
     uint8_t digest[SHA256_BYTES];
-    int e;
+    int e = sealed_digest(dir, s, digest);
 
-    w->segment.next = s->next;
-    index_build_drop_copies(build);
-    e = add_records(build, w, m->risk, m->stop) ?: sealed_digest(dir, s, digest);
     /* The segment behind it has another digest at its beginning if one of the two is being
      * replaced. */
     if (e == 0 && memcmp(digest, w->digest, SHA256_BYTES) != 0)
         e = -EILSEQ;
-    return e ?: add_state(build, m->risk, digest);
-}
-
-int index_gather(int dir, const struct sealed_segment *s, struct index_maker *m,
-                 struct index_build **build, uint8_t digest[SHA256_BYTES])
-{
-    struct sealed_walk w;
-    int e = sealed_walk_open(&w, dir, s, false);
-
-    if (*build != NULL)
-        index_build_again(*build, s->epoch, s->first);
-    else if (e == 0)
-        e = index_build_open(build, s->epoch, s->first);
-    e = e ?: index_gather_begin(dir, &w, &m->risk, m->stop);
-    if (e == 0) {
-        index_build_expect(*build, w.segment_bytes);
-        e = index_gather_rest(dir, s, &w, m, *build);
-        memcpy(digest, w.digest, SHA256_BYTES);
-    }
-    if (e < 0) {
-        risk_close(m->risk);
-        m->risk = NULL;
-    }
-    sealed_walk_close(&w);
-    return e;
+    e = e ?: add_state(build, risk, digest);
+    return e ?: index_build_write(build, s->first, digest, ret_image, ret_bytes);
 }
 
 void index_maker_rest(struct index_maker *m)
@@ -112,14 +87,19 @@ int index_make(int dir, const struct sealed_segment *s, struct index_maker *m, v
                size_t *ret_bytes)
 {
     struct index_maker once = { 0 };
-    uint8_t digest[SHA256_BYTES];
-    int e;
+    struct sealed_walk w;
+    int e = sealed_walk_open(&w, dir, s, false);
 
-    if (m == NULL)
-        m = &once;
-    e = index_gather(dir, s, m, &m->build, digest);
-    if (e == 0)
-        e = index_build_end(m->build, digest, ret_image, ret_bytes);
+    m = m ?: &once;
+    e = e ?: index_build_begin(&m->build, s->epoch, s->first);
+    e = e ?: index_gather_begin(dir, &w, &m->risk, m->stop);
+    e = e ?: add_records(m->build, &w, m->risk, m->stop);
+    e = e ?: index_gather_end(dir, s, &w, m->risk, m->build, ret_image, ret_bytes);
+    if (e < 0) {
+        risk_close(m->risk);
+        m->risk = NULL;
+    }
+    sealed_walk_close(&w);
     index_maker_rest(&once);
     return e;
 }
@@ -158,19 +138,15 @@ int index_make_keeping_scores(int dir, const struct sealed_segment *s, const str
     struct sealed_walk w;
     uint8_t *state = NULL;
     size_t state_bytes = 0;
-    int e = sealed_walk_open(&w, dir, s, false) ?: index_build_open(&b, s->epoch, s->first);
+    int e = sealed_walk_open(&w, dir, s, false) ?: index_build_begin(&b, s->epoch, s->first);
 
-    if (e == 0) {
-        index_build_expect(b, w.segment_bytes);
-        index_build_drop_copies(b);
-        e = add_scored_records(b, &w, old);
-    }
+    e = e ?: add_scored_records(b, &w, old);
     if (e == 0 && memcmp(w.digest, old->header.digest, SHA256_BYTES) != 0)
         e = -EILSEQ;
     if (e == 0 && (e = index_get_state(old, &state, &state_bytes)) == -ENOENT)
         e = 0;
     e = e ?: index_build_state(b, old->header.risk_origin, state, state_bytes)
-                 ?: index_build_end(b, w.digest, ret_image, ret_bytes);
+                 ?: index_build_write(b, s->first, w.digest, ret_image, ret_bytes);
     free(state);
     index_build_close(b);
     sealed_walk_close(&w);
@@ -213,10 +189,9 @@ static bool leaves_room(int dir, const struct sealed_segment *s, size_t bytes)
     return leaves;
 }
 
-int index_write(int dir, const struct sealed_segment *s, const struct index_pieces *pieces)
+int index_write(int dir, const struct sealed_segment *s, const void *image, size_t bytes)
 {
-    const size_t bytes = pieces->bytes;
-    const struct index_header *header = pieces->at[0].data;
+    const struct index_header *header = image;
     struct file_pace pace = { 0 };
     char name[SEALED_NAME_BYTES], temporary[SEALED_NAME_BYTES + 8];
     int e, file;
@@ -225,8 +200,7 @@ int index_write(int dir, const struct sealed_segment *s, const struct index_piec
     snprintf(temporary, sizeof temporary, "%s.tmp", name);
     file = leaves_room(dir, s, bytes) ? file_create(dir, temporary) : -ENOSPC;
     e = file < 0 ? file : file_allocate(file, bytes);
-    for (size_t i = 0, at = 0; e == 0 && i < pieces->n; at += pieces->at[i++].bytes)
-        e = file_write_paced(&pace, file, pieces->at[i].data, pieces->at[i].bytes, at);
+    e = e ?: file_write_paced(&pace, file, image, bytes, 0);
     if (e == 0 && header->events > 0 && !index_has_stripes(header))
         e = index_append_stripes(dir, s, *header, file, &pace);
     if (e == 0)
@@ -246,16 +220,11 @@ int index_write(int dir, const struct sealed_segment *s, const struct index_piec
 
 int index_save(int dir, const struct sealed_segment *s, struct index_maker *m)
 {
-    struct index_maker once = { 0 };
-    uint8_t digest[SHA256_BYTES];
-    struct index_pieces pieces;
-    int e;
+    void *image = NULL;
+    size_t bytes = 0;
+    const int e = index_make(dir, s, m, &image, &bytes) ?: index_write(dir, s, image, bytes);
 
-    m = m ?: &once;
-    e = index_gather(dir, s, m, &m->build, digest);
-    e = e ?: index_build_end_in_place(m->build, digest, &pieces);
-    e = e ?: index_write(dir, s, &pieces);
-    index_maker_rest(&once);
+    free(image);
     return e;
 }
 
@@ -318,9 +287,8 @@ int index_verify(int dir, const struct sealed_segment *s, struct index_maker *m)
     if (e == 0)
         e = compare(x, image, bytes);
     if (e == -EILSEQ && image != NULL &&
-        (x->header.version < INDEX_VERSION || !index_has_traits(x) ||
-         (x->header.events > 0 && !index_has_stripes(&x->header)) || x->header.risk_origin != 1 ||
-         log_begins_late(dir) || (m->risk != NULL && risk_differs_from_earlier(m->risk))))
+        (x->header.version < INDEX_VERSION || x->header.risk_origin != 1 || log_begins_late(dir) ||
+         (m->risk != NULL && risk_differs_from_earlier(m->risk))))
         e = 0;
     e = e ?: index_check(x);
     if (e == 0 && index_has_stripes(&x->header))

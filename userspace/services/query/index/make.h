@@ -38,27 +38,26 @@ int index_make_keeping_scores(int dir, const struct sealed_segment *s, const str
 /* Makes the file, and replaces an old one. */
 int index_save(int dir, const struct sealed_segment *s, struct index_maker *m);
 
-/* Its first and last part, for a caller that ends the build in another thread. The first one opens
- * *build if that is NULL, and sets the digest. */
-int index_gather(int dir, const struct sealed_segment *s, struct index_maker *m,
-                 struct index_build **build, uint8_t digest[SHA256_BYTES]);
-int index_write(int dir, const struct sealed_segment *s, const struct index_pieces *pieces);
+/* Its second half: writes an index from index_make(), and the stripes unless the image has them. */
+int index_write(int dir, const struct sealed_segment *s, const void *image, size_t bytes);
 
-/* The steps of index_gather(), for a caller that begins while the segment is open. The first one
- * brings *risk to the walk's place. The second one adds the remaining records and the state, once
- * the segment is sealed. After its failure, m->risk can only be closed. */
+/* For a caller that builds an index while the segment is open. The first one brings *risk to the
+ * walk's place. The second one writes the index, once the walk has ended and the segment is sealed.
+ * After its failure, `risk` can only be closed. */
 int index_gather_begin(int dir, const struct sealed_walk *w, struct risk **risk,
                        const _Atomic bool *stop);
-int index_gather_rest(int dir, const struct sealed_segment *s, struct sealed_walk *w,
-                      const struct index_maker *m, struct index_build *build);
+int index_gather_end(int dir, const struct sealed_segment *s, const struct sealed_walk *w,
+                     struct risk *risk, struct index_build *build, void **ret_image,
+                     size_t *ret_bytes);
 
 /* Opens the file if it fits the segment as it is now. Returns 0, -ENOENT, -EILSEQ (damaged, of an
  * unknown version, or of another log), or the system's error. */
 int index_open_valid(struct index **ret, int dir, const struct sealed_segment *s);
 
 /* Is the file the one that index_save() would make? Compares every byte, and restores the stripes.
- * Returns as above. If the log's beginning is missing, or the file or an earlier one was of version
- * 2, it may have other risk scores than would be made now. Then only checksums must be right. */
+ * Returns as above. A file of an earlier version has other bytes. If the log's beginning is
+ * missing, a file may have other risk scores than would be made now. In these cases, only its
+ * checksums and stripes must be right. */
 int index_verify(int dir, const struct sealed_segment *s, struct index_maker *m);
 
 #endif

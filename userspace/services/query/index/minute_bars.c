@@ -3,9 +3,12 @@
  */
 #include "query/index/minute_bars.h"
 
+#include <sys/param.h>
+
 #include "base/decimal.h"
 #include "query/index/format/pack.h"
 
+/* Its prices have the scale of the symbol's row. */
 struct bar {
     uint64_t minute, trades, first_ns, last_ns;
     __int128 open, high, low, close;
@@ -15,7 +18,6 @@ struct bar {
 static int write_bar(struct pages *p, const struct bar *bar, const struct index_symbol *row,
                      struct bar *before)
 {
-    __int128 unit = decimal_power(DECIMAL_SCALE_MAX - row->price_scale);
     int e = pages_reserve(p, INDEX_BAR_BYTES_MAX);
     uint8_t *to;
 
@@ -27,10 +29,10 @@ static int write_bar(struct pages *p, const struct bar *bar, const struct index_
     to = wire_put_varint(to, bar->trades);
     to = wire_put_varint(to, bar->first_ns - bar->minute * INDEX_MINUTE_NS);
     to = wire_put_varint(to, bar->last_ns - bar->first_ns);
-    to = pack_put_wide(to, pack_sign_wide((bar->open - before->close) / unit));
-    to = pack_put_wide(to, (unsigned __int128)((bar->high - bar->open) / unit));
-    to = pack_put_wide(to, (unsigned __int128)((bar->open - bar->low) / unit));
-    to = pack_put_wide(to, pack_sign_wide((bar->close - bar->open) / unit));
+    to = pack_put_wide(to, pack_sign_wide(bar->open - before->close));
+    to = pack_put_wide(to, (unsigned __int128)(bar->high - bar->open));
+    to = pack_put_wide(to, (unsigned __int128)(bar->open - bar->low));
+    to = pack_put_wide(to, pack_sign_wide(bar->close - bar->open));
     to = pack_put_wide(to, bar->volume.whole);
     to = wire_put_varint(to, bar->volume.part / decimal_power(DECIMAL_SCALE_MAX - row->size_scale));
     pages_take(p, to);
@@ -38,53 +40,68 @@ static int write_bar(struct pages *p, const struct bar *bar, const struct index_
     return 0;
 }
 
-/* Goes from a bar's first or last trade through those of the same time, and returns the price of
- * the one that its source has numbered as the first or last. */
-static __int128 edge_price(const struct item *edge, const struct item *other_edge)
+static __int128 price_of(const struct item_trade *t, const struct index_symbol *row)
 {
-    const int step = edge < other_edge ? 1 : -1;
-    const struct item *best = edge;
-
-    for (const struct item *t = edge; t != other_edge && (t += step)->time_ns == edge->time_ns;)
-        if (t->is_trade && t->kind == edge->kind &&
-            (step > 0 ? t->sequence < best->sequence : t->sequence > best->sequence))
-            best = t;
-    return decimal_of(best->price, best->price_scale);
+    return (__int128)t->price * (int64_t)decimal_power(row->price_scale - t->price_scale);
 }
 
-int minute_bars_write(struct pages *p, const struct item *item, size_t n,
-                      const struct index_symbol *row)
+/* Goes from a bar's first or last trade towards `end`, through those of the same time, and returns
+ * the one that its source has numbered as the first or last. */
+static const struct item_trade *find_edge(const struct item *edge, const struct item *end, int step,
+                                          const struct item_trade *trade)
+{
+    const struct item_trade *best = &trade[edge->trade];
+
+    for (const struct item *i = edge; i != end;) {
+        i += step;
+        if (i->trade == ITEM_NO_TRADE || i->kind != edge->kind)
+            continue;
+        const struct item_trade *t = &trade[i->trade];
+
+        if (t->time_ns == best->time_ns &&
+            (step > 0 ? t->sequence < best->sequence : t->sequence > best->sequence))
+            best = t;
+    }
+    return best;
+}
+
+int minute_bars_write(struct pages *p, const struct index_symbol *row, const struct item *item,
+                      const struct item_trade *trade)
 {
     struct bar before = { 0 };
     int e = 0;
 
-    for (const struct item *t = item, *end = item + n; e == 0 && t < end;) {
-        struct bar bar = { .minute = t->time_ns / INDEX_MINUTE_NS };
-        const uint64_t minute_ns = bar.minute * INDEX_MINUTE_NS;
-        const struct item *first = NULL, *last = NULL;
+    for (const struct item *i = item, *end = item + row->events; e == 0 && i < end;) {
+        /* `first` and `last` have the bar's first and last time. So have the items at `first_tie`
+         * and `last_tie`, which are the farthest from those two in the order of the log. */
+        const struct item *first = NULL, *first_tie = NULL, *last = NULL, *last_tie = NULL;
+        struct bar bar = { .minute = i->minute };
 
-        for (; t < end && t->time_ns - minute_ns < INDEX_MINUTE_NS; t++) {
-            __int128 price;
-
-            item_prefetch_later(t);
-            if (!t->is_trade)
+        for (; i < end && i->minute == bar.minute; i++) {
+            if (i->trade == ITEM_NO_TRADE)
                 continue;
-            price = decimal_of(t->price, t->price_scale);
+            const struct item_trade *t = &trade[i->trade];
+            const __int128 price = price_of(t, row);
+
             if (bar.trades++ == 0) {
-                first = t;
+                first = last_tie = i;
+                bar.first_ns = bar.last_ns = t->time_ns;
                 bar.high = bar.low = price;
             }
-            last = t;
-            bar.high = price > bar.high ? price : bar.high;
-            bar.low = price < bar.low ? price : bar.low;
+            first = t->time_ns < bar.first_ns ? i : first;
+            first_tie = t->time_ns <= bar.first_ns ? i : first_tie;
+            last = t->time_ns >= bar.last_ns ? i : last;
+            last_tie = t->time_ns > bar.last_ns ? i : last_tie;
+            bar.first_ns = MIN(bar.first_ns, t->time_ns);
+            bar.last_ns = MAX(bar.last_ns, t->time_ns);
+            bar.high = MAX(bar.high, price);
+            bar.low = MIN(bar.low, price);
             decimal_add(&bar.volume, t->size, t->size_scale);
         }
-        if (first == NULL)
+        if (bar.trades == 0)
             continue;
-        bar.first_ns = first->time_ns;
-        bar.last_ns = last->time_ns;
-        bar.open = edge_price(first, last);
-        bar.close = edge_price(last, first);
+        bar.open = price_of(find_edge(first, first_tie, 1, trade), row);
+        bar.close = price_of(find_edge(last, last_tie, -1, trade), row);
         e = write_bar(p, &bar, row, &before);
     }
     return e;

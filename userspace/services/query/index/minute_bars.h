@@ -9,8 +9,9 @@
 #include "query/index/format/pages.h"
 #include "query/index/item.h"
 
-/* item: the symbol's n events, in the order of their times. row has the scales. */
-int minute_bars_write(struct pages *p, const struct item *item, size_t n,
-                      const struct index_symbol *row);
+/* row has the scales, and the number of the symbol's events. Those are in `item`, by minute, and
+ * then in the order of the log. trade: the build's trades. */
+int minute_bars_write(struct pages *p, const struct index_symbol *row, const struct item *item,
+                      const struct item_trade *trade);
 
 #endif

@@ -7,7 +7,6 @@
 #include <sys/param.h>
 #include <sys/uio.h>
 
-#include "cluster/columns/stripe_writer.h"
 #include "query/index/format/pages.h"
 
 #define READ_PAGES 32u
@@ -17,6 +16,7 @@ struct appending {
     int file;
     struct file_pace *pace;
     struct stripe_writer *writer;
+    struct index_filling filling;
     struct index_stripe row; /* of the stripe that is being filled */
     struct buffer stripe;
     struct pages bytes, rows; /* that are not in the file yet */
@@ -66,6 +66,7 @@ static int add_record(struct appending *a, const struct log_record *r, const voi
     struct index_stripe *row = &a->row;
     struct block_view v;
     const int e = stripe_writer_add(a->writer, r, payload, NULL);
+    uint32_t events = 0;
 
     row->next = r->index + 1;
     if (r->type == LOG_EVENTS && block_view(&v, payload, r->payload_bytes) == 0) {
@@ -73,11 +74,12 @@ static int add_record(struct appending *a, const struct log_record *r, const voi
             row->time_min = MIN(row->time_min, d->timestamp_ns);
             row->time_max = MAX(row->time_max, d->timestamp_ns);
         }
-        row->events += v.header->events;
+        events = v.header->events;
     }
-    return e == 0 && (stripe_writer_is_full(a->writer) || row->next == a->header.next)
-               ? end_stripe(a)
-               : e;
+    row->events += events;
+    const bool is_full = index_fill(&a->filling, events, r->payload_bytes);
+
+    return e == 0 && (is_full || row->next == a->header.next) ? end_stripe(a) : e;
 }
 
 static int write_header(const struct appending *a)

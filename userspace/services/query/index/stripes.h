@@ -10,13 +10,31 @@
 #define SLUICE_STORE_INDEX_STRIPES_H
 
 #include "base/file.h"
-#include "cluster/columns/stripe.h"
+#include "cluster/columns/stripe_writer.h"
 #include "cluster/read/sealed.h"
 #include "query/index/index.h"
 
 static inline bool index_has_stripes(const struct index_header *h)
 {
     return h->section[SECTION_STRIPE_ROWS].pages > 0;
+}
+
+/* Divides a segment's records into stripes. It begins as zeros. */
+struct index_filling {
+    uint32_t stripe; /* the number of the one that gets the next record */
+    uint32_t records, events, payload_bytes;
+};
+
+/* Takes the next record. Returns whether its stripe ends with it. */
+static inline bool index_fill(struct index_filling *f, uint32_t events, uint32_t payload_bytes)
+{
+    f->records++;
+    f->events += events;
+    f->payload_bytes += payload_bytes;
+    if (!stripe_is_full(f->records, f->events, f->payload_bytes))
+        return false;
+    *f = (struct index_filling){ .stripe = f->stripe + 1 };
+    return true;
 }
 
 /* Appends the stripes to a file that has all pages of the header, and then updates the header. */

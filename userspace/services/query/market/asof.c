@@ -392,7 +392,7 @@ static int divide(struct joining *j, struct part *part)
     int e = 0;
 
     if (part->form == PART_SEGMENTS) {
-        e = frames_list_segments(&j->run.frames, &part->segment, part->first, part->next, &smaller);
+        e = run_list_segments(&j->run, part, part->first, part->next, &smaller);
     } else if (!run_excludes(&j->run, part)) {
         e = stripes_list(&j->run, part, &smaller);
     } else if (j->is_complete) {

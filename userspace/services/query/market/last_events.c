@@ -147,7 +147,7 @@ static uint64_t first_uncovered(const struct last_events *t, uint64_t index)
 
 struct expiring {
     struct last_events *table;
-    struct frame_reader frames;
+    int dir;
     uint64_t since_ns[LAST_KINDS];
     uint64_t to_ns[LAST_KINDS]; /* the dropped events are before this time */
 };
@@ -167,8 +167,7 @@ static int uncover(struct expiring *x, const struct part_list *list, uint64_t be
                        (part->time_min < x->to_ns[k] ||
                         MAX(before_ns, x->since_ns[k]) < x->table->since_ns[k]);
         if (matters && part->form == PART_SEGMENTS &&
-            frames_list_segments(&x->frames, &part->segment, part->first, part->next, &segments) ==
-                0)
+            packs_list(x->dir, part, part->first, part->next, &segments, NULL) == 0)
             e = uncover(x, &segments, before_ns);
         else if (matters)
             e = cover(x->table, part->first, part->next, false);
@@ -197,7 +196,7 @@ static bool holds(const struct settled_mark *m, const struct query *q, uint64_t 
 
 int last_events_expire(struct last_events *t, struct parts *p, const struct query *q)
 {
-    struct expiring x = { .table = t, .frames.dir = parts_dir(p) };
+    struct expiring x = { .table = t, .dir = parts_dir(p) };
     struct part_list list;
     bool has_changed = false;
     uint64_t first;
@@ -588,8 +587,7 @@ static int search_part(struct search *s, struct part *part)
     int e;
 
     if (part->form == PART_SEGMENTS) {
-        e = frames_list_segments(&s->run.frames, &part->segment, part->first, s->query.last,
-                                 &segments)
+        e = run_list_segments(&s->run, part, part->first, s->query.last, &segments)
                 ?: search_list(s, &segments);
         parts_put(&segments);
         return e;

@@ -8,7 +8,7 @@
 #include "base/crypto/encrypted_file.h"
 #include "base/file.h"
 #include "cluster/disk/packed.h"
-#include "query/engine/frames.h"
+#include "query/engine/packs.h"
 #include "query/index/state.h"
 #include "query/market/market.h"
 
@@ -17,14 +17,12 @@ int saved_anchor(int dir, const char *name, const struct part_list *list, uint64
 {
     const size_t at = parts_search(list, last);
     const struct part *part = at < list->n ? list->at[at] : NULL;
-    struct frame_reader reader = { .dir = dir };
     struct part_list segments = { 0 };
     uint64_t facts[5] = { last, [4] = crc32c(0, name, strlen(name)) + withdrawn_digest(withdrawn) };
     int e = -EILSEQ;
 
     if (part != NULL && part->form == PART_SEGMENTS &&
-        frames_list_segments(&reader, &part->segment, last, last, &segments) == 0 &&
-        segments.n == 1)
+        packs_list(dir, part, last, last, &segments, NULL) == 0 && segments.n == 1)
         part = segments.at[0];
     if (part != NULL && part->next - 1 == last && !part->is_cut && part->form != PART_UNKNOWN) {
         facts[1] = part->record_time_ns;

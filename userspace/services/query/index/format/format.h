@@ -9,40 +9,27 @@
  * `used` is the number of bytes with contents. The checksum starts from the digest in the file's
  * header and the page's number, and covers all in front of it.
  *
- *   | header | records | kinds | symbols | events | counts | bars | times | scores | state | sums |
- *   | stripes | stripe rows |
+ *   | header | records | kinds | symbols | counts | bars | scores | state | stripes | stripe rows |
  *
- *   records  a row for each record of the segment: where it is, its events' time range, and what
- *            they have in common
+ *   records  a row for each record of the segment: where it is, and its events' time range
  *   kinds    a row for each (type, source) that occurs, in the order in which they appear; the
  *            cancels and corrections of a source's trades are a kind of their own, and so are its
  *            trades of each currency
  *   symbols  a row for each symbol, sorted by name, between one for all symbols together and one
  *            that only ends the last list. After them, a row with the end of each name of more
- *            than 32 bytes. A symbol's row says where its lists begin in the next three:
- *   events   each event twice: in the list of all, and in that of its symbol; sorted by time, then
- *            by place in the log
+ *            than 32 bytes. A symbol's row says which stripes have its events, and where its
+ *            lists begin in the next two:
  *   counts   events by minute and kind
  *   bars     one-minute bars of a symbol's trades, as if none was cancelled or corrected; the list
  *            of all has none. Trades of the same time and source are in the order of `sequence`
- *   times    for each page of `events` the time of the first entry in it
  *   scores   a byte for each event, in the order of the log: its risk score, or RISK_UNKNOWN
  *   state    the state that the next segment's scores begin with, as query/index/risk/risk.c saves
  *            it; only in files, and only where risk_end_segment() says so
- *   sums     a checksum for each 4 KiB of each block, in the order of the log: index_piece_sum()
  *   stripes  the segment's records as stripes (cluster/columns/stripe.h), back to back
  *   stripe rows  a row for each of them. These two sections are only in files, since release 0.9
  *
  * Rows have a fixed size, and as many as fit are in a page. Entries are varints:
  *
- *   event    time - before, and then the step from the place before: place - before (zigzag), where
- *            place = record * 2048 + slot. Before is the entry before it in the list; at the
- *            beginning of a list, and of a page, it is time_min and place 0.
- *            In a symbol's list, the kind follows. So does a copy of the event (copy.h) in the open
- *            segment, and in the files of release 0.8.
- *            In the list of all, the first number has more bits below the time: the symbol's row
- *            and the kind, each in as few as the segment needs, and one that is 0 if the step is 1
- *            and left out.
  *   count    minute - before, kind, events. Before is 0 at the beginning of a list or page.
  *   bar      minute - before, trades, first trade - minute, last trade - first trade (ns),
  *            open - close before (zigzag), high - open, open - low, close - open (zigzag), volume:
@@ -61,11 +48,10 @@
  *
  * Before release 0.9, kinds lack KIND_HAS_TRAITS, and one kind has the trades of all currencies.
  *
- * Before version 5, kinds have no flags, and bars ignore `sequence`, so queries do not use them.
- * Versions 2 and 3 are read, too, but their copies are not used. They have a sum for each event,
- * and their entries of events are time, step, kind, and the symbol's row or a copy. The header of
- * version 2 ends before `risk_origin`, it always has a state, and its scores were computed with
- * fewer symbols, and are 0 where they should be unknown.
+ * Before version 6, an index also has lists of its events, and checksums of their bytes. Readers
+ * ignore those. Before version 5, kinds have no flags, and bars ignore `sequence`, so queries do
+ * not use them. The header of version 2 ends before `risk_origin`, it always has a state, and its
+ * scores were computed with fewer symbols, and are 0 where they should be unknown.
  */
 #ifndef SLUICE_STORE_INDEX_FORMAT_FORMAT_H
 #define SLUICE_STORE_INDEX_FORMAT_FORMAT_H
@@ -78,7 +64,7 @@
 
 #define INDEX_MAGIC         0x5844494543554c53ull /* "SLUCEIDX" */
 #define INDEX_SUMMARY_MAGIC 0x4d55534543554c53ull /* "SLUCESUM": summary.h */
-#define INDEX_VERSION       5u
+#define INDEX_VERSION       6u
 #define INDEX_PAGE_BYTES    4096u
 #define INDEX_ROOM          4088u
 #define INDEX_SYMBOL_BYTES  EVENT_SYMBOL_BYTES_MAX
@@ -87,18 +73,16 @@
 #define INDEX_PAGES_MAX     (1u << 28)
 #define INDEX_MINUTE_NS     60000000000ull
 
+/* Earlier versions have their lists of events and their checksums in 3, 6 and 9. */
 enum index_section {
     SECTION_RECORDS,
     SECTION_KINDS,
     SECTION_SYMBOLS,
-    SECTION_EVENTS,
-    SECTION_COUNTS,
+    SECTION_COUNTS = 4,
     SECTION_BARS,
-    SECTION_TIMES,
-    SECTION_SCORES,
+    SECTION_SCORES = 7,
     SECTION_STATE,
-    SECTION_SUMS,
-    SECTION_N, /* of a build; stripes.h appends the others */
+    SECTION_N = 10, /* of a build; stripes.h appends the others */
     SECTION_STRIPES = SECTION_N,
     SECTION_STRIPE_ROWS,
 };
@@ -133,10 +117,8 @@ struct index_record {
     uint32_t payload_bytes;
     uint32_t first_event; /* events of the segment before this record */
     uint32_t events;
-    uint64_t term, record_time_ns, receive_time_ns; /* as its header and its block's say */
-    uint16_t node;
-    uint8_t region, zero;
-    uint32_t first_sum; /* sums of the segment before this record */
+    uint64_t term, record_time_ns; /* as its header says */
+    uint64_t unused[2];            /* zeros since version 6 */
 };
 static_assert(sizeof(struct index_record) == 64, "stored");
 
@@ -167,10 +149,12 @@ struct index_kind {
 };
 static_assert(sizeof(struct index_kind) == 80, "stored");
 
-/* A place in a section: page of the section * 4096 + offset in it. */
+/* A place in a section: page of the section * 4096 + offset in it. Before version 6, `stripes` has
+ * another meaning in the file, so readers get all bits set. */
 struct index_symbol {
     char name[INDEX_SYMBOL_BYTES]; /* not terminated, zeros after it */
-    uint64_t events_at, counts_at, bars_at;
+    uint64_t stripes;              /* index_stripe_bit() of each stripe that has its events */
+    uint64_t counts_at, bars_at;
     uint32_t events;
     uint8_t name_bytes, price_scale, size_scale, zero;
 };
@@ -184,18 +168,12 @@ struct index_symbol_row {
             uint32_t end_row; /* has the other bytes */
         } longer;
     };
-    uint8_t rest[sizeof(struct index_symbol) - offsetof(struct index_symbol, events_at)];
+    uint8_t rest[sizeof(struct index_symbol) - offsetof(struct index_symbol, stripes)];
 };
 static_assert(sizeof(struct index_symbol_row) == 64 && INDEX_SYMBOL_BYTES <= 28 + 64, "stored");
 
-#define INDEX_EVENT_BYTES_MAX 32u              /* varints of 19 and 10 bytes; without its copy */
-#define INDEX_COPIES_BYTES    16384u           /* of a list in a page, as copy_room() counts them */
-#define INDEX_COUNT_BYTES_MAX 24u              /* three: 10, 5, 5 */
-#define INDEX_BAR_BYTES_MAX   160u             /* four of 10 bytes, five of 19, one of 10 */
-#define INDEX_PAGE_EVENTS_MAX (INDEX_ROOM / 3) /* of a list, even if more would fit */
-#define INDEX_PIECE_BYTES     4096u
-#define INDEX_SLOT_BITS       11u
-static_assert(BLOCK_EVENTS_MAX == 1u << INDEX_SLOT_BITS, "a place has room for each slot");
+#define INDEX_COUNT_BYTES_MAX 24u  /* three varints: 10, 5, 5 */
+#define INDEX_BAR_BYTES_MAX   160u /* four of 10 bytes, five of 19, one of 10 */
 
 /* The number of rows of this size in a page. */
 #define INDEX_ROWS(row) (INDEX_ROOM / (uint32_t)sizeof(row))
@@ -206,30 +184,8 @@ static inline uint32_t index_seed(const uint8_t digest[SHA256_BYTES])
     return crc32c(0, digest, SHA256_BYTES);
 }
 
-/* The bits that the numbers below n need. */
-static inline unsigned index_bits(uint32_t n)
-{
-    return n > 1 ? 32u - (unsigned)__builtin_clz(n - 1) : 0;
-}
-
-/* The bits below the time in an entry of the list of all. */
-static inline unsigned index_low_bits(const struct index_header *h)
-{
-    return index_bits(h->symbols + 1) + index_bits(h->kinds) + 1;
-}
-
-/* The checksum of a piece of a block, for reading an event without the rest of its record. It
- * begins with that of the block's header, so it covers all members of an event_out. */
-static inline uint32_t index_block_sum(const struct block_header *block)
-{
-    return crc32c(0, block, sizeof *block);
-}
-
-/* left: the block's bytes from this piece on. */
-static inline uint32_t index_piece_sum(uint32_t block, const uint8_t *piece, uint32_t left)
-{
-    return crc32c(block, piece, left < INDEX_PIECE_BYTES ? left : INDEX_PIECE_BYTES);
-}
+/* Stripes are numbered from 0 in their segment. */
+static inline uint64_t index_stripe_bit(uint32_t stripe) { return 1ull << stripe % 64; }
 
 static inline uint32_t index_page_crc(const struct index_page *p, uint32_t seed, uint32_t number)
 {

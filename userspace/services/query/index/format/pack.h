@@ -35,13 +35,6 @@ static inline bool pack_take_wide(struct wire *w, unsigned __int128 *ret)
     return false;
 }
 
-/* One number of two: `low`, which has so many bits (1 to 63), and `high` above it. */
-static inline uint8_t *pack_put_pair(uint8_t *p, uint64_t high, uint64_t low, unsigned bits)
-{
-    return high >> (64 - bits) == 0 ? wire_put_varint(p, high << bits | low)
-                                    : pack_put_wide(p, (unsigned __int128)high << bits | low);
-}
-
 /* Maps signed numbers near 0 to small ones; wire_unzigzag() reverses it. */
 static inline uint64_t pack_sign(int64_t v) { return (uint64_t)v << 1 ^ (v < 0 ? UINT64_MAX : 0); }
 static inline unsigned __int128 pack_sign_wide(__int128 v)

@@ -22,33 +22,13 @@ static inline void pages_fini(struct pages *p)
     *p = (struct pages){ 0 };
 }
 
-static inline int pages_grow(struct pages *p, size_t room)
-{
-    struct index_page *at = alloc_larger(p->at, p->n * sizeof *at, room * sizeof *at);
-
-    if (at == NULL)
-        return -ENOMEM;
-    p->at = at;
-    p->room = room;
-    return 0;
-}
-
-/* Reserves room for about so many bytes, and some more, so that the next segment fits into the same
- * memory. Room that is not used costs nothing. */
-static inline int pages_expect(struct pages *p, size_t bytes)
-{
-    size_t room = p->n + bytes / INDEX_ROOM + 1;
-
-    return room > p->room ? pages_grow(p, room + room / 8) : 0;
-}
-
 /* Makes room for so many bytes in the last page. Returns 1 when a page was begun for that, 0 when
  * there was room, or -ENOMEM. */
 static inline int pages_reserve(struct pages *p, uint32_t bytes)
 {
     if (p->n > 0 && p->at[p->n - 1].used + bytes <= INDEX_ROOM)
         return 0;
-    if (p->n == p->room && pages_grow(p, p->room ? 2 * p->room : 16) < 0)
+    if (!ALLOC_GROW(p->at, p->room, p->n + 1))
         return -ENOMEM;
     memset(&p->at[p->n++], 0, sizeof *p->at);
     return 1;

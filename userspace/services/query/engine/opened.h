@@ -1,0 +1,71 @@
+/*
+ * opened.h - the totals of a segment's index or summary, as a query sees them, and the work that
+ * adds them up.
+ *
+ * Thread:  that of the run.
+ */
+#ifndef SLUICE_QUERY_ENGINE_OPENED_H
+#define SLUICE_QUERY_ENGINE_OPENED_H
+
+#include <string.h>
+
+#include "query/engine/run.h"
+
+struct opened {
+    struct part *part;
+    struct part_index of;
+    struct index *index; /* of.index */
+    uint8_t *kinds;      /* for each kind's number: is it wanted? NULL: all are */
+    bool has_expired;    /* some events of a wanted kind have, and others not */
+    /* The withdrawals that may hide some events of a wanted kind, and leave others. */
+    const struct withdrawal **dividing;
+    uint32_t dividing_n, dividing_room;
+};
+
+/* -ETIME: the query is late. -ENODATA: a packed segment has no summary. */
+int opened_init(struct opened *o, struct run *r, struct part *part);
+/* Its last step, once there is an index. */
+int opened_judge(struct opened *o, struct run *r);
+void opened_fini(struct opened *o);
+
+static inline int opened_error(const struct opened *o, struct run *r, int e)
+{
+    return run_index_error(r, o->part, e);
+}
+
+static inline bool opened_wants(const struct opened *o, uint32_t kind)
+{
+    return o->kinds == NULL || o->kinds[kind] != 0;
+}
+
+static inline bool opened_wants_any(const struct opened *o)
+{
+    return o->kinds == NULL || memchr(o->kinds, 1, o->index->header.kinds) != NULL;
+}
+
+/* May the index's totals by minute be used, as far as pattern, expiry and last index go? If a
+ * withdrawal divides the part, the caller must also correct the totals: see visible.h. */
+static inline bool opened_is_whole(const struct opened *o, const struct query *q)
+{
+    return !query_reads_events(q) && !o->has_expired && o->part->next - 1 <= q->last;
+}
+
+/* Work that adds up events: counts, bars, or a survey. */
+struct aggregate {
+    /* Adds the totals of [from_ns, to_ns). With totals_suffice(), those are whole minutes, and
+     * opened_is_whole() holds. */
+    int (*add)(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns);
+    /* Says whether those totals answer the query. NULL: add() can bear totals that have more. */
+    int (*totals_suffice)(void *arg, const struct opened *o, bool *ret);
+    void *arg;
+    /* Adds the other events. NULL: a segment without a summary gets one in memory. */
+    int (*add_stripes)(void *arg, const struct part_list *stripes, uint64_t from_ns,
+                       uint64_t to_ns);
+};
+
+/* Adds up all parts, in the order of the log. */
+int run_aggregate(struct run *r, const struct aggregate *a);
+/* The same for one part of r->list. */
+int run_aggregate_part(struct run *r, const struct aggregate *a, struct part *part);
+
+#endif
