@@ -54,7 +54,7 @@ def follow(source: Source, said: str) -> None:
 
 
 def stored(source: Source) -> list[tuple[Any, ...]]:
-    lines = source.node.insist("query", "--source", source.name, "--json", "--barrier").stdout.splitlines()
+    lines = source.node.insist("query", "--source", source.name, "--as-sent", "--json", "--barrier").stdout.splitlines()
     return [(e["timestamp"][5:16], e["symbol"], e.get("price", e.get("close")), e.get("size", e.get("volume", 0)))
             for e in map(json.loads, lines)]
 

@@ -224,6 +224,7 @@ def test_settings():
 def test_described():
     """openapi.json describes each path, parameter and answer"""
     api = get("/openapi.json")
+    node.set("bars.calendar", "us_equities")  # no calendar lists the venues of its sources
     examples = {"symbols": "SYM1,SYM2", "quote-age-max": "5s",
                 "calendar": "us_equities", "conditions": "cta", "listing-venue": "XNYS", "vwap": "true",
                 "with-stored": "false",
