@@ -19,7 +19,7 @@ DAY_S, YEAR_S = 86400, 365 * 86400
 # No job changes the state of the events while they are queried.
 CALM = {"log.segment_age_s_max": DAY_S, "log.pack_after_s": YEAR_S, "log.pack_padded_after_s": YEAR_S,
         "log.scrub_bytes_per_s": 0}
-HURRY = {"sealed": {"log.segment_age_s_max": 1, "audit.sign_interval_s": 1},
+HURRY = {"sealed": {"log.segment_age_s_max": 1},
          "packed": {"log.segment_age_s_max": 1, "log.pack_after_s": 0, "log.pack_padded_after_s": 0},
          "archived": {"archive.delay_s_max": 1}}
 JOBS_S = 3600
@@ -53,6 +53,8 @@ def has_reached(node: Node, state: str, last_index: int) -> bool:
     if state == "archived":
         return bool(node.status().archive.first_local_index > last_index)
     # The name of a segment ends with its first index.
+    if state == "sealed":  # a segment's file is only closed by the record after its seal, so this repeats a default
+        node.set("event.bytes_max", "16384")
     is_later = [int(path[-20:-4], 16) > last_index for path in glob.glob(glob.escape(node.data) + "/log/0*.seg")]
     return any(is_later) if state == "sealed" else all(is_later)
 
