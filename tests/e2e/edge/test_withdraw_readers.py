@@ -39,7 +39,8 @@ def send(node: Node, source: str, seconds: range, factor: int = 1, symbols: tupl
     return stored(node.port, [
         ev.Event(type=ev.TRADE, source=source, id=f"{symbol}{second}{suffix}".encode(), symbol=symbol,
                  timestamp_ns=(BEGUN_S + second) * 10**9,
-                 trade={"price": (10025 + 100 * second) * factor, "price_scale": 2, "size": 1}).SerializeToString()
+                 trade={"price": (10025 + 100 * second) * factor, "price_scale": 2, "size": 1,
+                        "venue": source}).SerializeToString()
         for second in seconds for symbol in symbols]).index
 
 
