@@ -5,6 +5,7 @@
 #include "query/answer/unreplaced.h"
 
 #include <errno.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -19,11 +20,17 @@
 
 #define COUNTING_NS (30 * NS_PER_S) /* for all withdrawals together */
 #define MEMO_KEYS   8192u
+#define MEMO_WAYS   8u
 #define BATCH_KEYS  65536u /* hidden events that are compared together */
 
-/* The keys of the checks that have found nothing missing. Later records only add replacements, so
- * that result stays true, and a query does not pay again for each load that was ever corrected. */
-static _Atomic uint64_t memo[MEMO_KEYS];
+/* What earlier checks have found, so that a query does not pay again for each load that was ever
+ * withdrawn. Later records only add replacements, and those have the times of the missing events. */
+static struct finding {
+    uint64_t key;
+    uint64_t last, expiry; /* of the log; these two matter only if something is missing */
+    uint64_t missing, first_ns, last_ns;
+} memo[MEMO_KEYS / MEMO_WAYS][MEMO_WAYS];
+static pthread_mutex_t memo_lock = PTHREAD_MUTEX_INITIALIZER;
 
 /* The check of one withdrawal. Each query sees exactly the records from its expiry's `first` on. */
 struct check {
@@ -424,15 +431,70 @@ static uint64_t key_of(const struct check *c, const sluice_v1_QueryRequest *r)
     return XXH3_64bits_withSeed(q->type, q->types, XXH3_64bits(facts, sizeof facts));
 }
 
+/* Returns the memo's finding with that key, or one with the key 0. `is` replaces it unless NULL. */
+static struct finding exchange_finding(uint64_t key, const struct finding *is)
+{
+    struct finding *set = memo[key % (MEMO_KEYS / MEMO_WAYS)], was = { 0 };
+    unsigned at = 0;
+
+    pthread_mutex_lock(&memo_lock);
+    while (at < MEMO_WAYS - 1 && set[at].key != key)
+        at++;
+    was = set[at].key == key ? set[at] : was;
+    if (is != NULL) {
+        memmove(set + 1, set, at * sizeof *set);
+        set[0] = *is;
+    }
+    pthread_mutex_unlock(&memo_lock);
+    return was;
+}
+
+/* Changes with retention, and each minute while that is on, so expired events count no longer. */
+static uint64_t expiry_of(const struct check *c)
+{
+    const struct expiry *x = c->asked.expiry;
+    uint64_t minutes[SETTINGS_TYPES];
+
+    for (unsigned type = 0; type < SETTINGS_TYPES; type++)
+        minutes[type] = x->since_ns[type] / INDEX_MINUTE_NS;
+    return XXH3_64bits_withSeed(minutes, sizeof minutes, x->first);
+}
+
+/* Does an earlier finding still hold? Returns 1, 0 or an error. */
+static int holds(const struct check *c, const struct finding *f)
+{
+    struct expiry expiry = c->later_expiry;
+    struct query newer = c->later;
+    uint64_t events;
+
+    if (f->key == 0 || f->missing == 0)
+        return f->key != 0;
+    if (f->last > c->asked.last || f->expiry != expiry_of(c))
+        return 0;
+    newer.first = expiry.first = MAX(expiry.first, f->last + 1);
+    newer.expiry = &expiry;
+    newer.from_ns = f->first_ns;
+    newer.to_ns = f->last_ns + 1;
+    return count_all(c->parts, &newer, &events) ?: events == 0;
+}
+
 static int add_range(struct check *c, const sluice_v1_QueryRequest *r)
 {
     if (!choose(c, &c->asked))
         return 0;
     const uint64_t key = key_of(c, r);
-    const int e = memo[key % MEMO_KEYS] != key ? add_hidden(c) : 0;
+    const struct finding was = exchange_finding(key, NULL);
+    int e = holds(c, &was);
 
-    if (e == 0 && c->missing == 0)
-        memo[key % MEMO_KEYS] = key;
+    if (e == 1 && was.missing > 0) {
+        c->missing = was.missing;
+        widen(c, was.first_ns, was.last_ns);
+    }
+    e = e == 0 ? add_hidden(c) : MIN(e, 0);
+    /* Without a bound, nobody knows up to which record a finding has looked. */
+    if (e == 0 && (c->missing == 0 || c->asked.last != UINT64_MAX))
+        (void)exchange_finding(key, &(struct finding){ key, c->asked.last, expiry_of(c), c->missing,
+                                                       c->first_ns, c->last_ns });
     return e;
 }
 

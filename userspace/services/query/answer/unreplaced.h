@@ -3,7 +3,7 @@
  * (docs/design/withdraw.md#withdrawn-and-not-replaced).
  *
  * Thread:  any.
- * Memory:  as query_counts() and amendments.h, about 1 MiB, and 64 KiB for the process.
+ * Memory:  as query_counts() and amendments.h, about 1 MiB, and 384 KiB for the process.
  */
 #ifndef SLUICE_QUERY_ANSWER_UNREPLACED_H
 #define SLUICE_QUERY_ANSWER_UNREPLACED_H
