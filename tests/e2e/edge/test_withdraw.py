@@ -28,7 +28,7 @@ def load(source: str, step: int, symbol: str = "A") -> list[bytes]:
     """A quote, a trade, a book and a bar, whose times and prices grow with the step."""
     price = 100 + step
     details = [(ev.QUOTE, {"quote": {"bid_price": price, "ask_price": price + 1}}),
-               (ev.TRADE, {"trade": {"price": price, "size": 10}}),
+               (ev.TRADE, {"trade": {"price": price, "size": 10, "venue": source}}),
                (ev.ORDERBOOK, {"orderbook": {"is_snapshot": True, "bids": [{"price": price, "size": 1}]}}),
                (ev.BAR, {"bar": {"length_ns": 10**9, "open": price, "high": price, "low": price, "close": price}})]
     return [ev.Event(type=kind, source=source, id=b"%d-%d" % (step, kind), symbol=symbol,

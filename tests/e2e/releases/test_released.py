@@ -1078,6 +1078,7 @@ def test_script(commit):
     """a script finds every command, option, exit code and member of JSON output that it knows"""
     node = released_commands.scripted_node("script-" + commit, os.path.join(RELEASED, commit))
     released_commands.with_readers(node)
+    released_commands.with_trades_in_session(node)
     follows(commit, "commands", lambda lines: released_commands.run(node, lines))
 
 
@@ -1093,6 +1094,7 @@ def test_requests(commit):
     """HTTP clients find every route, parameter, status, member, column and metric that they know"""
     node = released_commands.scripted_node("requests-" + commit, os.path.join(RELEASED, commit))
     released_commands.with_readers(node)
+    released_commands.with_trades_in_session(node)
     follows(commit, "requests", lambda lines: released_requests.run(node, lines))
 
 

@@ -80,6 +80,15 @@ def with_readers(node):
     return node
 
 
+def with_trades_in_session(node):
+    """The scripts send their trades with the time of the test, at which the market may be closed."""
+    path = os.path.join(tempfile.mkdtemp(dir=WORK), "trades.csv")
+    with open(path, "w", encoding="utf-8") as f:
+        f.write("time,source,symbol,price,size,venue,note\n2024-03-05T15:00:00Z,script,AAPL,170,1,XNAS,a\n"
+                "2024-03-05T15:00:00Z,web,MSFT,400,1,XNAS,b\n")
+    node.cli("send", path, "--address", "127.0.0.1:%d" % node.port)
+
+
 def scripted_cluster(name):
     """Seven nodes that wait for `cluster init`."""
     cluster = Cluster(name, 7, second_region=4)
