@@ -2,6 +2,7 @@
 trades.prefer. test_bar_checks.py has the cases of the comparison itself."""
 import csv
 import io
+import itertools
 import json
 import os
 import urllib.error
@@ -226,3 +227,14 @@ def test_a_page_does_not_compare_the_whole_range(node: Firm) -> None:
         assert node.trades(*page, "--order", "newest") == [("a", last - n) for n in range(3)]
     assert node.groups("symbol") == {"YEAR": 7300, "BUSY": 110_000}
     assert node.trades("--symbol", "BUSY", "--limit", 20_000) == [("a", n) for n in range(20_000)]
+
+
+def test_three_twins_around_midnight(node: Firm) -> None:
+    """the one that was stored first stands, whichever day a query asks for"""
+    midnight = NOON + DAY // 2
+    for n, order in enumerate(itertools.permutations(("feed", "backup", "vendor"))):
+        for late in ("vendor",), ("vendor", "backup"):
+            symbol = f"S{n}{len(late)}"
+            node.load(*(sales(source, symbol, [0], midnight - 300_000 * (source not in late)) for source in order))
+            days = [node.trades("--symbol", symbol, bound, midnight) for bound in ("--to", "--from")]
+            assert days[0] + days[1] == node.trades("--symbol", symbol) == [(order[0], 0)]

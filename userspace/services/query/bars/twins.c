@@ -302,11 +302,12 @@ static uint64_t rival_bit(const struct feed *f, uint32_t rival)
     return 0;
 }
 
-/* Returns 1 if s has a twin, 0 or an error. A rival that has its id otherwise is a doubt. */
+/* Returns 1 if s has a twin, 0 or an error. A rival that has its id otherwise is a doubt. Two twins
+ * may both wait if they are of a day that is not compared, so s meets one of each rival. */
 static int find_twin(struct twins *t, const struct sale *s)
 {
     const struct sale *different = NULL;
-    uint64_t link = s->previous;
+    uint64_t link = s->previous, met = 0;
 
     for (unsigned i = 0; link > t->oldest && i < CHAIN_MAX; i++) {
         struct sale *other = &t->at[link - 1 - t->base];
@@ -315,12 +316,20 @@ static int find_twin(struct twins *t, const struct sale *s)
         link = other->previous;
         if ((bit & ~other->twins) == 0 || !may_share_venue(t, other->venue, s->venue))
             continue;
-        if (are_twins(other, s)) {
-            other->twins |= bit;
-            return t->to.on_twin(t->to.arg, other, s) ?: 1;
+        if (!are_twins(other, s)) {
+            different = other;
+            continue;
         }
-        different = other;
+        const uint64_t rival = rival_bit(feed_of(t, s), other->report.feed);
+        const int e = (met & rival) == 0 ? t->to.on_twin(t->to.arg, other, s) : 0;
+
+        if (e != 0)
+            return e;
+        other->twins |= (met & rival) == 0 ? bit : 0;
+        met |= rival;
     }
+    if (met != 0)
+        return 1;
     return different != NULL ? t->to.on_doubt(t->to.arg, different->report, s->report) : 0;
 }
 
