@@ -258,7 +258,6 @@ def test_only_the_last_revision_of_a_stored_bar_stands() -> None:
                    "as-of": r.choice(indexes), "where": '{"volume": [{"numeric": [">=", 10]}]}'}
         q = {name: value for name, value in choices.items() if r.random() < 0.4}
         wanted, options = stand(q), {name: text(value) if name == "from" else value for name, value in q.items()}
-        options.setdefault("source", ["a", "b"])  # so that their trades add up
         newest, group = r.random() < 0.4, r.choice(["symbol", "source", "type", "minute"])
         of_rows = {**options, **({"order": "newest"} if newest else {})}
         rows = m.command(of_rows, "--dir", m.node.data) if local else m.pages(of_rows, 1 + len(wanted) // 7)
@@ -287,6 +286,20 @@ def test_only_the_last_revision_of_a_stored_bar_stands() -> None:
     with m.node:
         wait_until(lambda: len(glob.glob(m.node.data + "/log/0*.seg")) == 1, "the segments are packed")
         compare_some()
+
+
+def test_revisions_with_a_range_a_pattern_and_two_sources(market: Market) -> None:
+    """the pattern sees only the last revision, in both orders and at each size of a page"""
+    volumes = [(20, 5), (5, 20), (20, 30), (5, 6), (20, 40)]  # of each minute: the first and the last revision
+    market.store([bar(10 * revision + n, BEGIN_NS + n * 60 * S, "TWICE", source, both[revision])
+                  for revision in range(2) for n, both in enumerate(volumes) for source in ("one", "two", "other")])
+    of = {"symbol": "TWICE", "source": ["one", "two"], "where": '{"volume": [{"numeric": [">=", 10]}]}'}
+    wanted = [(source, volume) for volume in (20, 30, 40) for source in ("one", "two")]
+    for from_ns, rows in (0, wanted), (60 * S, wanted), (60 * S + 1, wanted[2:]):
+        for order, step in ({}, 1), ({"order": "newest"}, -1):
+            options = {**of, **order, "from": text(BEGIN_NS + from_ns)}
+            for got in market.command(options), market.pages(options, 1), market.pages(options, 4):
+                expect_equal([(e["source"], e["volume"]) for e in got], rows[::step], options)
 
 
 def test_a_bar_stands_again_once_its_revision_is_withdrawn(market: Market) -> None:
