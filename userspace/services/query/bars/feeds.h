@@ -41,6 +41,13 @@ static inline struct minutes minutes_join(struct minutes a, struct minutes b)
     return a.end == 0 ? b : (struct minutes){ MIN(a.first, b.first), MAX(a.end, b.end) };
 }
 
+static inline struct minutes minutes_within(struct minutes a, struct minutes b)
+{
+    const struct minutes both = { MAX(a.first, b.first), MIN(a.end, b.end) };
+
+    return both.first < both.end ? both : (struct minutes){ 0 };
+}
+
 static inline struct minutes minutes_of(uint64_t from_ns, uint64_t to_ns)
 {
     return (struct minutes){ (uint32_t)(from_ns / INDEX_MINUTE_NS),

@@ -274,8 +274,7 @@ static struct minutes contested_within(const struct comparison *c, const struct 
 
     contested_minutes(c, f, at);
     for (unsigned i = 0; i < CONTESTED_RANGES; i++)
-        all = minutes_join(
-            all, (struct minutes){ MAX(at[i].first, bounds.first), MIN(at[i].end, bounds.end) });
+        all = minutes_join(all, minutes_within(at[i], bounds));
     return all;
 }
 

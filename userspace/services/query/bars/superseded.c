@@ -13,33 +13,9 @@
 #include "net/trades/trade_exchanges.h"
 #include "proto/event.pb.h"
 #include "query/bars/dates.h"
+#include "query/bars/feeds.h"
 #include "query/bars/search.h"
 #include "query/index/format/fields.h"
-
-/* Zeros are empty. */
-struct minutes {
-    uint32_t first, end;
-};
-
-static bool is_empty(struct minutes m) { return m.first >= m.end; }
-
-static struct minutes hull(struct minutes a, struct minutes b)
-{
-    if (is_empty(a) || is_empty(b))
-        return is_empty(a) ? b : a;
-    return (struct minutes){ MIN(a.first, b.first), MAX(a.end, b.end) };
-}
-
-static struct minutes overlap(struct minutes a, struct minutes b)
-{
-    return (struct minutes){ MAX(a.first, b.first), MIN(a.end, b.end) };
-}
-
-static struct minutes minutes_of(uint64_t first_ns, uint64_t last_ns)
-{
-    return (struct minutes){ (uint32_t)(first_ns / INDEX_MINUTE_NS),
-                             (uint32_t)(last_ns / INDEX_MINUTE_NS + 1) };
-}
 
 /* --- the notes of segments -------------------------------------------------------------------- */
 
@@ -78,13 +54,13 @@ static int note_row(void *noting, uint32_t row)
         if (!opened_wants(&n->segment, count.kind))
             continue;
         if (count.events > 1 || minute.first < s->all.end)
-            s->shared = hull(s->shared, minute);
-        s->all = hull(s->all, minute);
+            s->shared = minutes_join(s->shared, minute);
+        s->all = minutes_join(s->all, minute);
     }
     for (uint32_t i = 0; e == 0 && i < x->header.kinds; i++) {
         struct span *s = &n->span[i];
 
-        if (is_empty(s->all))
+        if (s->all.end == 0)
             continue;
         e = index_get_symbol_next(x, &n->cache, row, &symbol) ?: index_get_kind(x, i, &kind);
         if (e < 0)
@@ -132,10 +108,10 @@ struct suspects {
 
 static int add_span(struct suspects *s, const struct span *span)
 {
-    const struct minutes all = overlap(span->all, s->range);
+    const struct minutes all = minutes_within(span->all, s->range);
     const uint32_t known = s->keys.n;
 
-    if (is_empty(all))
+    if (all.end == 0)
         return 0;
     const int64_t number =
         names_get(&s->keys, 0, &span->key, sizeof span->key.source_hash + span->symbol_bytes);
@@ -143,11 +119,12 @@ static int add_span(struct suspects *s, const struct span *span)
     if (number < 0 || !ALLOC_GROW(s->seen, s->room, s->keys.n))
         return -ENOMEM;
     const struct minutes before = number < known ? s->seen[number] : (struct minutes){ 0 };
-    const struct minutes suspect = hull(overlap(all, before), overlap(span->shared, s->range));
+    const struct minutes suspect =
+        minutes_join(minutes_within(all, before), minutes_within(span->shared, s->range));
 
-    s->seen[number] = hull(before, all);
-    s->minutes = hull(s->minutes, suspect);
-    if (!is_empty(suspect) && s->keys.at[number].uses == 0) {
+    s->seen[number] = minutes_join(before, all);
+    s->minutes = minutes_join(s->minutes, suspect);
+    if (suspect.end != 0 && s->keys.at[number].uses == 0) {
         s->keys.at[number].uses = 1;
         search_symbols_add(&s->symbols, span->key.symbol, span->symbol_bytes);
     }
@@ -163,7 +140,7 @@ static int add_segment(struct suspects *s, struct run *r, struct part *segment)
     struct span span;
 
     if (e == -ENODATA) { /* it has no summary */
-        s->minutes = hull(s->minutes, minutes_of(segment->time_min, segment->time_max));
+        s->minutes = minutes_join(s->minutes, minutes_of(segment->time_min, segment->time_max + 1));
         s->symbols.are_too_many = true;
         return 0;
     }
@@ -269,7 +246,7 @@ static int read_suspects(struct parts *p, struct query *q, struct query_result *
 int superseded_drop(struct parts *p, const struct query *asked, struct query_result *result,
                     struct changes *c)
 {
-    struct suspects s = { .range = minutes_of(asked->from_ns, asked->to_ns - 1) };
+    struct suspects s = { .range = minutes_of(asked->from_ns, asked->to_ns) };
     struct query q = *asked;
     int e;
 
@@ -281,11 +258,11 @@ int superseded_drop(struct parts *p, const struct query *asked, struct query_res
     e = search_run(p, &q, result, find_suspects, &s);
     names_fini(&s.keys);
     free(s.seen);
-    s.minutes = overlap(s.minutes, s.range);
-    if (e == 0 && !is_empty(s.minutes)) {
+    s.minutes = minutes_within(s.minutes, s.range);
+    if (e == 0 && s.minutes.end != 0) {
         q.expiry = asked->expiry;
-        q.from_ns = MAX(q.from_ns, s.minutes.first * INDEX_MINUTE_NS);
-        q.to_ns = s.minutes.end < s.range.end ? s.minutes.end * INDEX_MINUTE_NS : q.to_ns;
+        q.from_ns = MAX(q.from_ns, minutes_ns(s.minutes.first));
+        q.to_ns = MIN(q.to_ns, minutes_ns(s.minutes.end));
         search_symbols_apply(&s.symbols, &q);
         e = read_suspects(p, &q, result, c);
     }
