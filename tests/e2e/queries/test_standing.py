@@ -340,6 +340,52 @@ def test_the_work_grows_with_the_cancels() -> None:
         expect_equal(m.get({"count": "true", "scan-max": 2 * n})["counts"], [{"events": n // 3}], "the count")
 
 
+def test_pages_get_on_with_any_scan_max() -> None:
+    """past rows that do not match or stand, and past searches that read more events than it allows"""
+    def trade(n: int, source: str = "s", **more: Any) -> Any:
+        return ev.Event(type=ev.TRADE, source=source, id=b"%d" % n, symbol="A", timestamp_ns=BEGIN_NS + n * S,
+                        trade=ev.Trade(**more))
+
+    def read(options: Options, scan_max: int) -> list[Row]:
+        rows, after, seen = [], {}, set()
+        while True:
+            query = urllib.parse.urlencode({**options, **after, "limit": 7, "scan-max": scan_max})
+            with urllib.request.urlopen("http://%s/events?%s" % (m.http, query)) as answer:
+                page = json.load(answer)
+            rows += page["events"]
+            if page["next"] is None:
+                expect(page["complete"], "the last page", query)
+                return rows
+            expect(page["next"] not in seen, "a new position", query)
+            seen.add(page["next"])
+            after = {"after": page["next"]}
+
+    m = Market("progress")
+    with m.node:
+        m.store([trade(n, source, price=1 + n % 20, size=1, trade_id=str(n)) for source in "st" for n in range(60)] +
+                [trade(100 + n, source, cancels=str(n)) for source in "st" for n in range(20, 39)] +
+                [bar(n, BEGIN_NS + n % 5 * 60 * S, "A", volume=n) for n in range(30)] +
+                [ev.Event(type=ev.QUOTE, source="q", id=b"%d" % n, symbol="A", timestamp_ns=BEGIN_NS + n * S - 1,
+                          quote=ev.Quote(bid_price=1 + n, bid_size=1)) for n in range(60)])
+        rare = {"where": '{"price": [20]}'}
+        for options, n in (({}, 41 + 5 + 60), ({"type": "bar"}, 5), (rare, 3), ({**rare, "as-sent": "true"}, 6),
+                           ({"with-quote": "true"}, 41), ({**rare, "with-quote": "true"}, 3)):
+            for asked in options, {**options, "order": "newest"}:
+                wanted = m.pages(asked, 1000)
+                expect_equal(len(wanted), n, asked)
+                for scan_max in 1, 10, 150:
+                    expect_equal(read(asked, scan_max), wanted, (asked, scan_max))
+
+
+def test_scan_max_counts_each_event_once(market: Market) -> None:
+    """also in an answer of many slices"""
+    market.store([ev.Event(type=ev.TRADE, source="long", id=b"%d" % n, symbol="LONG", timestamp_ns=BEGIN_NS + n,
+                           trade=ev.Trade(price=1, size=1)) for n in range(5000)])
+    for scan_max, code in (4000, 1), (5000, 0):
+        lines = market.node.cli("query", "--json", "--source", "long", "--scan-max", str(scan_max), code=code).stdout
+        expect_equal(lines.count(b"\n"), scan_max, "the rows")
+
+
 def test_quotes_of_the_own_source_and_currency() -> None:
     """over several batches of trades, and in both orders"""
     r = random.Random(2)

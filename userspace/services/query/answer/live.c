@@ -179,6 +179,7 @@ static void account(struct live_query *q, const struct query_result *done, uint6
     q->has_unread_dates = done->has_unread_dates;
     query_take_range(r, done);
     if (done->last.index != 0) {
+        q->has_advanced = true;
         r->after_epoch = done->last.epoch;
         r->after_index = done->last.index;
         r->after_slot = done->last.slot;

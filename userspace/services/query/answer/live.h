@@ -51,6 +51,7 @@ struct live_query {
     uint64_t history;       /* of the log that has end.last_index */
     const struct withdrawn *withdrawn; /* as the first slice has found it */
     const struct tiers_hole *hole;     /* that a slice has left out, or NULL */
+    bool has_advanced;                 /* the request's `after` has moved */
     struct query_cursor cursor;        /* of the first slice, until that is checked */
     uint64_t log_epoch;                /* the caller may set it: as in struct query_cursor */
     struct ingestion_id resume;        /* the position that end.warning names; index 0: none */

@@ -111,6 +111,8 @@ static const struct query *query_of(struct comparison *c, struct times t)
     q->skips = NULL;
     q->overlaps = NULL;
     q->hole = &c->hole;
+    if (c->overlaps->is_limited) /* see standing_read() */
+        q->events_read_max = 0;
     return q;
 }
 

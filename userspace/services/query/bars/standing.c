@@ -108,7 +108,7 @@ static bool is_in_window(const struct standing *s, uint64_t ns)
 struct giving {
     struct standing *standing;
     struct parts *parts;
-    const struct query *query;
+    const struct query *query; /* of the searches */
     struct query_reader *to;
     struct query_result *result;
     int error; /* of a window; query_read() would take it for its own, and might go on */
@@ -181,11 +181,14 @@ static int on_rows(void *arg, struct scan *scan, const struct scan_row *row, uin
 int standing_read(struct standing *s, struct parts *p, const struct query *q,
                   struct query_reader *to, struct query_result *ret)
 {
-    struct giving g = { s, p, q, to, ret, 0 };
+    struct query of_searches = *q;
+    struct giving g = { s, p, &of_searches, to, ret, 0 };
     struct query_reader stage = *to;
 
     if (!may_change(q))
         return query_read(p, q, to, ret);
+    if (to->limit > 0) /* or else each attempt at the page would end in the same search */
+        of_searches.events_read_max = 0;
     if (s->width_ns == 0) {
         s->width_ns = to->limit > 0 ? WIDTH_NS_OF_PAGE : AMENDMENTS_WINDOW_NS;
         s->needs_unmatched = q->match != NULL && wants(q, sluice_v1_EventType_TRADE) &&
@@ -197,6 +200,7 @@ int standing_read(struct standing *s, struct parts *p, const struct query *q,
     const int e = query_read(p, q, &stage, ret);
 
     ret->events = to->given;
+    ret->full |= q->events_read_max > 0 && ret->events_read > q->events_read_max;
     return g.error < 0 ? g.error : e;
 }
 

@@ -26,7 +26,8 @@ struct standing {
 
 void standing_fini(struct standing *s);
 
-/* As query_read(). The query's match() sees a corrected trade with its new values. */
+/* As query_read(). The query's match() sees a corrected trade with its new values. If the reader
+ * has a limit, events_read_max does not interrupt the search for a window's changes. */
 int standing_read(struct standing *s, struct parts *p, const struct query *q,
                   struct query_reader *to, struct query_result *ret);
 

@@ -301,11 +301,14 @@ static int give_rows(struct merge *m)
     scan->given = row;
     e = m->to->rows != NULL ? m->to->rows(m->to->arg, scan, row, n)
                             : scan_give(scan, row, n, m->to);
-    row = e == 0 ? row + n - 1 : scan->given;
-    m->after = scan_place(scan, row);
-    m->after_ns = row->time_ns;
+    const struct scan_row *last = e == 0 ? row + n - 1 : scan->given;
+
+    m->run.result->events_read -= (uint64_t)(row + n - 1 - last); /* the next slice counts these */
+    m->after = scan_place(scan, last);
+    m->after_ns = last->time_ns;
     if (e != 0)
         return e;
+    m->run.result->last = m->after; /* the next page need not look at rows that were left out */
     if ((s->row += n) < scan->rows) {
         s->time_ns = scan->row[s->row].time_ns;
         sift_down(m);

@@ -44,6 +44,10 @@ struct with_quote {
     uint32_t keys_max; /* of the last batch */
     uint32_t next;     /* the key of the next trade to give */
     bool is_last;      /* no batch follows */
+    /* A page has reached events_read_max. It gives its batch, and the next one begins behind
+     * `passed`, if that is set. */
+    bool is_full;
+    struct query_place passed;
 
     /* Of the current call. */
     struct market *market;
@@ -191,6 +195,11 @@ static int join_batch(struct with_quote *w, const struct query *q)
                           : w->asof.keeps_events || budget_is_spent(PLENTY_BYTES) ? KEYS_MAX_NARROW
                                                                                   : KEYS_MAX;
 
+    if (w->is_full) {
+        m->result->last = w->passed.index != 0 ? w->passed : m->result->last;
+        m->result->full = true;
+        return 1;
+    }
     w->keys_max = (uint32_t)MIN(MAX(4 * w->keys_max, KEYS_MIN), most);
     if (q->events_read_max > 0) /* so that some trades are given before that many are read */
         w->keys_max = (uint32_t)MIN(w->keys_max, q->events_read_max / LOOKED_PER_KEY + 1);
@@ -201,8 +210,15 @@ static int join_batch(struct with_quote *w, const struct query *q)
         w, &w->of_keys, q,
         (struct query_reader){ .limit = limit, .each = on_key_event, .vectors = on_key_vectors });
 
+    w->is_full = limit > 0 && w->part.full;
+    w->passed = w->is_last ? w->part.last : (struct query_place){ 0 };
+    w->is_last &= !w->is_full;
+    w->part.full &= !w->is_full;
     e = market_account(m, &w->part, e);
-    return e == 0 && w->asof.keys > 0 ? asof_join(&w->asof, m) : e;
+    if (e == 0 && w->asof.keys > 0)
+        e = asof_join(&w->asof, m);
+    w->is_full |= q->events_read_max > 0 && m->result->events_read >= q->events_read_max;
+    return e;
 }
 
 /* --- the trades ------------------------------------------------------------------------------- */
@@ -383,7 +399,7 @@ static void begin_again(struct with_quote *w)
     w->standing = (struct standing){ 0 };
     w->of_keys.after = w->of_trades.after;
     w->next = w->asof.keys;
-    w->is_last = false;
+    w->is_last = w->is_full = false;
 }
 
 static int open_join(struct market *m, const struct query_reader *to)
@@ -404,10 +420,15 @@ int with_quote_give(struct market *m, struct query_reader *to)
     const struct query q = market_query(m, sluice_v1_EventType_TRADE);
     int e = m->with_quote == NULL ? open_join(m, to) : 0;
     struct with_quote *w = m->with_quote;
+    const struct query *const asked = m->query;
+    struct query of_quotes = *asked;
     bool has_begun_again = false;
 
     if (e < 0)
         return e;
+    if (to->limit > 0) /* a page gives the trades that it has read, however many quotes they need */
+        of_quotes.events_read_max = 0;
+    m->query = &of_quotes;
     w->market = m;
     w->to = to;
     w->is_cut = false;
@@ -420,6 +441,7 @@ int with_quote_give(struct market *m, struct query_reader *to)
             begin_again(w);
         }
     }
+    m->query = asked;
     return e;
 }
 

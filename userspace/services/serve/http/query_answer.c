@@ -48,7 +48,6 @@ struct query_stream {
     struct export *export;
     struct relay relay;
     bool has_slice; /* its last rows are for the server, once the task has ended */
-    uint64_t sent;  /* rows */
     const char *(*type_name)(unsigned type); /* on the slice's thread */
     char doubt[256];                         /* why the answer's book is doubtful, or "" */
     uint64_t lag_ns;                         /* of this node, before the query began */
@@ -97,7 +96,6 @@ static int on_event(void *arg, const struct event_out *event)
     struct query_stream *q = arg;
     int e;
 
-    q->sent++;
     if (q->query.request.market == sluice_v1_QueryRequest_Market_BOOK)
         book_read_doubt(event, q->doubt, sizeof q->doubt);
     e = export_event(q->export, event, q->type_name);
@@ -108,7 +106,6 @@ static int on_vectors(void *arg, const struct event_vectors *events)
 {
     struct query_stream *q = arg;
 
-    q->sent += events->rows;
     return export_vectors(q->export, events) ?: relay_pass(&q->relay);
 }
 
@@ -116,7 +113,6 @@ static int on_count(void *arg, const sluice_v1_QueryCount *count)
 {
     struct query_stream *q = arg;
 
-    q->sent++;
     return budget_check(0) ?: export_count(q->export, count, q->type_name);
 }
 
@@ -124,7 +120,6 @@ static int on_bar(void *arg, const struct bar_out *bar, uint32_t n)
 {
     struct query_stream *q = arg;
 
-    q->sent += n;
     return export_bars(q->export, bar, n) ?: relay_pass(&q->relay);
 }
 
@@ -455,7 +450,8 @@ static bool would_hide_misfits(const struct query_stream *q)
 static void finish(struct query_stream *q, struct http_connection *c)
 {
     const sluice_v1_QueryRequest *r = &q->query.request;
-    bool goes_on = q->sent > 0 && market_can_continue(r) && (q->query.limited || ends_early(q));
+    const bool goes_on =
+        q->query.has_advanced && market_can_continue(r) && (q->query.limited || ends_early(q));
     char next[104] = "null", lag[32] = "null", gaps[72] = "", lost[128] = "", cut[16] = "",
          codes[WARNINGS_BYTES], warning[64 + WARNINGS_BYTES] = "", tail[800];
     const char *first_code = list_warnings(q, "\",\"", codes);
