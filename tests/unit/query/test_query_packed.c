@@ -381,9 +381,8 @@ static void a_long_packed_event_is_found_by_its_symbol(void **state)
     struct index_fields f;
     struct event_log l;
     static uint8_t event[SAMPLE_BYTES_MAX];
-    const size_t bytes =
-        sample_event(event, sizeof event,
-                     &(struct sample){ .type = SAMPLE_CUSTOM, .bytes_exact = 1024 });
+    const size_t bytes = sample_event(
+        event, sizeof event, &(struct sample){ .type = SAMPLE_CUSTOM, .bytes_exact = 1024 });
 
     index_fields_read(&f, event, (uint32_t)bytes);
     memcpy(q.symbol[0].text, f.symbol, f.symbol_bytes);

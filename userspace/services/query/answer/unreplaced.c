@@ -24,7 +24,7 @@
 #define BATCH_KEYS  65536u /* hidden events that are compared together */
 
 /* What earlier checks have found, so that a query does not pay again for each load that was ever
- * withdrawn. Later records only add replacements, and those have the times of the missing events. */
+ * withdrawn. Later records only add replacements, which have the times of the missing events. */
 static struct finding {
     uint64_t key;
     uint64_t last, expiry; /* of the log; these two matter only if something is missing */

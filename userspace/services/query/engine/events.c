@@ -20,7 +20,8 @@
 #define OPEN_SCANS_MAX    6u
 #define SHORT_SCANS_BYTES (32u << 20) /* of all of them */
 #define SCAN_MAX_EXACT    1000000u    /* up to this limit, unmatched rows count one by one */
-#define NEAR_STREAMS      15u         /* of the heap; they include the first four */
+#define VECTORS_LIMIT_MIN 256u /* fewer events do not pay for the vectors of a whole stripe */
+#define NEAR_STREAMS      15u  /* of the heap; they include the first four */
 
 /* The rows of a scan, or a part that is not opened yet. */
 struct stream {
@@ -154,20 +155,22 @@ static int divide_part(struct merge *m, struct part *part)
 
 static struct scan_wish wish_of(const struct merge *m)
 {
-    const uint64_t looked_max = m->run.query->events_read_max;
+    const struct query_reader *to = m->to;
+    const struct query *q = m->run.query;
+    const bool counts_exactly = q->events_read_max > 0 && q->events_read_max <= SCAN_MAX_EXACT;
+    const bool takes_vectors =
+        to->vectors != NULL && q->types == 1 && (to->limit == 0 || to->limit >= VECTORS_LIMIT_MIN);
 
-    return (struct scan_wish){ m->run.query,
-                               m->from_ns,
-                               m->to_ns,
-                               m->to->fields,
-                               m->newest_first ? SCAN_NEWEST_FIRST : SCAN_OLDEST_FIRST,
-                               looked_max > 0 && looked_max <= SCAN_MAX_EXACT ? ROW_IS_PLAIN
-                               : m->to->needs_unmatched                       ? ROW_HAS_TRADE_ID
-                                                                              : 0,
+    return (struct scan_wish){ .query = q,
+                               .from_ns = m->from_ns,
+                               .to_ns = m->to_ns,
+                               .fields = to->fields,
+                               .order = m->newest_first ? SCAN_NEWEST_FIRST : SCAN_OLDEST_FIRST,
+                               .keeps_unmatched = counts_exactly        ? ROW_IS_PLAIN
+                                                  : to->needs_unmatched ? ROW_HAS_TRADE_ID
+                                                                        : 0,
                                .needs_places = true,
-                               .vector_fields = m->to->vectors != NULL && m->run.query->types == 1
-                                                    ? m->to->fields
-                                                    : 0 };
+                               .vector_fields = takes_vectors ? to->fields : 0 };
 }
 
 /* Begins the scans of the stripes whose turn comes next. The first stripe may be all that a query

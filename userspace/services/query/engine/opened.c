@@ -47,7 +47,7 @@ static int mark_read_kinds(const struct opened *o, const struct run *r, bool *is
     return query_rows(q, o->index, mark_kinds_of_row, &(struct marking){ o->index, q, is_read });
 }
 
-/* Notes the withdrawals that a kind's verdict has left open, unless the run reads nothing of theirs. */
+/* Notes the withdrawals that a verdict has left open, unless the run reads nothing of theirs. */
 static int add_dividing(struct opened *o, const struct run *r, const struct withdrawals *open,
                         bool is_noted[WITHDRAWN_MAX])
 {

@@ -2,8 +2,8 @@
  * query.h - finds events as they were sent, and counts them. Users' answers lie above this, in the
  * layer that says what stands (bars/standing.h).
  *
- * Events come from scans of stripes (scan.h), in the order of their times, and where these are equal
- * in the order of the log. In the order of the log, whole records are read.
+ * Events come from scans of stripes (scan.h), in the order of their times, and where these are
+ * equal in the order of the log. In the order of the log, whole records are read.
  *
  * Thread:  any, several queries at a time over one struct parts.
  * Memory:  that of scans.h; QUERY_GROUPS_MAX groups or bars.
@@ -109,10 +109,9 @@ static inline uint64_t query_history(const struct query *q)
 }
 
 struct query_result {
-    uint64_t events; /* given, or counted */
-    uint64_t
-        events_read; /* that scans have selected, before any pattern; or that the follower has met */
-    bool late, full; /* ended by deadline_ns, by events_read_max; what was given is right */
+    uint64_t events;      /* given, or counted */
+    uint64_t events_read; /* that scans have selected, before any pattern */
+    bool late, full;      /* ended by deadline_ns, by events_read_max; what was given is right */
     /* By query_answer(): the last event that was given, and whether its receiver ended there. */
     struct query_place last;
     bool cut;

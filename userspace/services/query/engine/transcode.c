@@ -70,7 +70,8 @@ int transcode_segment(struct unpacked **ret, const struct part *stripe, const st
 
         e = index_get_record_next(x, &cache, (uint32_t)(index - x->header.first), &row);
         e = e == -EILSEQ ? -EBADMSG : e;
-        e = e ?: fetch_record(&buffer, segment, index, &row, &record, &payload) ?: stripe_writer_add(w, &record, payload, NULL);
+        e = e ?: fetch_record(&buffer, segment, index, &row, &record, &payload);
+        e = e ?: stripe_writer_add(w, &record, payload, NULL);
     }
     fetch_buffer_fini(&buffer);
     return end(ret, stripe, w, e);
