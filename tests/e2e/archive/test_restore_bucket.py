@@ -401,7 +401,7 @@ def test_incomplete_backups():
     """readers give what is left of a backup, but do not succeed"""
     with Node("whole", log__segment_bytes="1MiB", dedupe__memory_bytes_max="16MiB") as node:
         for n in range(450):
-            send(node, "s%d" % n, 1)
+            stored(node.port, [trade("feed", b"%d" % n)])
         sluice("backup", path("whole-backup"), "--socket", node.socket, keys=None)
 
     def copy(name):

@@ -18,6 +18,7 @@ int choices_read(struct choices *c)
         return 0;
     return text_fail(c->error, CHOICES_ERROR_BYTES, -EAGAIN,
                      "the settings bars.* and " SETTINGS_PREFER_KEY " cannot be read, so give "
-                     "--conditions, --calendar, --time-zone or --source in their place: %s",
+                     "--conditions, --calendar, --time-zone or --source in their place, or list "
+                     "events with --as-sent: %s",
                      strerror(-e));
 }
