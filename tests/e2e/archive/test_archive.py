@@ -67,7 +67,7 @@ def test_cluster(s3):
     cluster.start()
     cluster.init()
     cluster.leader().insist("config", "set", "audit.tree", "off")  # for its tree, a new node reads all packs
-    bars = [ev.Event(type=ev.BAR, source="one", id=b"%d" % i, symbol="A", timestamp_ns=time.time_ns(),
+    bars = [ev.Event(type=ev.BAR, source="one", id=b"%d" % i, symbol="A%d" % i, timestamp_ns=time.time_ns(),
                      bar={"length_ns": 1}).SerializeToString() for i in range(200)]  # and it downloads the last trades
     first = stored(cluster.leader().port, bars).index
     for node in cluster:

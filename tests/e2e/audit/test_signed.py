@@ -18,7 +18,7 @@ import requests
 
 from archive_rig import EAGER, archived, freed, well
 from sluice_cluster import Cluster
-from sluice_node import BIN, WAIT_S, WORK, Node, expect, expect_equal, free_port, stored, trade, venue_of, wait_until
+from sluice_node import BIN, WAIT_S, WORK, Node, ev, expect, expect_equal, free_port, stored, trade, wait_until
 
 EVENTS = 5  # in each record
 SIGNING = {"audit__sign_interval_s": 1, "log__segment_bytes": "2MiB", "dedupe__memory_bytes_max": "16MiB"}
@@ -112,8 +112,14 @@ def forge(data, index, change):
         f.write(segment)
 
 
+def with_other_venue(raw):
+    event = ev.Event.FromString(raw)
+    event.trade.venue = "XNYS"
+    return event.SerializeToString()
+
+
 CHANGES = {
-    "altered": lambda e: e[:2] + [(e[2][0], e[2][1].replace(venue_of("b").encode(), b"XNYS"))] + e[3:],
+    "altered": lambda e: e[:2] + [(e[2][0], with_other_venue(e[2][1]))] + e[3:],
     "removed": lambda e: e[:2] + e[3:],
     "reordered": lambda e: e[:2] + [e[3], e[2]] + e[4:],
     "inserted": lambda e: e[:2] + [(e[2][0], e[2][1].replace(b"id-2", b"id-9"))] + e[2:],

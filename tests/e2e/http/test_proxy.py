@@ -113,7 +113,7 @@ def ask(url, status, *options, token=None):
 
 
 def event(source="web"):
-    return json.dumps({"type": "trade", "source": source, "timestamp": time.time_ns(), "symbol": "A", "price": 1,
+    return json.dumps({"type": "trade", "source": source, "timestamp": time.time_ns(), "symbol": source, "price": 1,
                        "size": 1})
 
 

@@ -245,7 +245,8 @@ def test_http():
         connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
         if token:
             headers["Authorization"] = "Bearer " + token
-        event = {"type": "trade", "source": source, "timestamp": time.time_ns(), "symbol": "A", "price": 1, "size": 1}
+        event = {"type": "trade", "source": source, "timestamp": time.time_ns(), "symbol": source, "price": 1,
+                 "size": 1}
         body = json.dumps([{**event, **dict(fields)}] * events) if method == "POST" else None
         connection.request(method, where, body, {"Content-Type": "application/json",
                                                  **{k.replace("_", "-"): v for k, v in headers.items()}})
