@@ -448,7 +448,7 @@ static void count_tail(void)
         const struct block_desc desc = { .bytes = (uint16_t)generate_event(g, slot, event) };
         struct admin_response response;
         struct event_out out;
-        uint64_t bytes;
+        uint64_t bytes = 0;
         uint8_t *to;
 
         event_out_make(&out, &record, &header, &desc, slot, event);
