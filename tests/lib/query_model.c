@@ -478,10 +478,13 @@ void model_expect_all(struct rig *r, struct sample_random *s, unsigned queries)
 
 static int ignore_bar(void *arg, const struct bar_out *bar, uint32_t n) { return 0; }
 
-static void expect_no_event_is_read(struct rig *r, const struct query *q)
+static void fail_at_download(void *arg) { fail_msg("an archived segment is read again"); }
+
+/* Bars scan a local segment if that is quicker than its totals. */
+static void expect_totals_are_used(struct rig *r, const struct query *q)
 {
     const sluice_v1_QueryRequest request = { .bar_minutes = 1440, .bar_zone = "UTC" };
-    const struct query named = naming_all_feeds(*q);
+    struct query named = naming_all_feeds(*q);
     const struct bars_wanted wanted = { .request = &request, .each = ignore_bar };
     struct query_count *groups;
     struct query_result result;
@@ -491,8 +494,8 @@ static void expect_no_event_is_read(struct rig *r, const struct query *q)
     assert_int_equal(query_counts(r->parts, q, GROUP_SYMBOL, &groups, &n, &result), 0);
     assert_int_equal(result.events_read, 0);
     free(groups);
+    named.on_cold = fail_at_download;
     assert_int_equal(bars_answer(r->parts, &named, &wanted, &result, error), 0);
-    assert_int_equal(result.events_read, 0);
 }
 
 /* The saver of books counts from the middle of a part. Other queries must not get that result. */
@@ -527,6 +530,6 @@ void model_expect_cached_totals(struct rig *r, struct sample_random *s, unsigned
             if (asked->types == 0 || asked->type[0] == 1)
                 model_expect_bars(r, asked, 60);
         }
-        expect_no_event_is_read(r, &q[0]);
+        expect_totals_are_used(r, &q[0]);
     }
 }

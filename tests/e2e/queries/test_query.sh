@@ -7,11 +7,11 @@ configure 'log:
 start_node
 # Ten minutes of two symbols; the third one's name is a formula, and its source has a control character.
 "$python" - >"$work/trades.csv" <<'PY'
-print("timestamp,type,source,id,symbol,price,size")
+print("timestamp,type,source,id,symbol,price,size,venue")
 for i in range(6000):
     print(f"2020-06-01T14:{30 + i // 600}:{i // 10 % 60:02}.{i % 10}Z,TRADE,feed-{i % 2},t{i},"
-          f"{'AAPL' if i % 3 else 'MSFT'},{100 + i % 7}.25,{i % 50 + 1}")
-print("2020-06-01T14:45:00Z,TRADE,feed-0,odd,=1+1,5,1")
+          f"{'AAPL' if i % 3 else 'MSFT'},{100 + i % 7}.25,{i % 50 + 1},{('XNAS', 'XNYS')[i % 2]}")
+print("2020-06-01T14:45:00Z,TRADE,feed-0,odd,=1+1,5,1,XNAS")
 PY
 exits 0 sluice send --address "$to" --csv "$work/trades.csv" --history --quiet
 exits 0 sluice send --address "$to" --generate 30000 --quiet
@@ -41,7 +41,7 @@ tail -n +4 "$work/out" >"$work/rest"
 exits 0 sluice tail --no-follow --symbol MSFT --symbol "=1+1" --source feed-1 --source feed-0 --after "$third" --count 997
 cmp "$work/out" "$work/rest" || fail "a tail does not go on behind an event"
 exits 0 sluice tail --no-follow --where '{"symbol": ["AAPL"], "size": [{"numeric": ["<", 2]}]}'
-expect "$(grep -c ' AAPL .* x 1$' "$work/out")" "$(grep -c . "$work/out")" "events that match a pattern"
+expect "$(grep -c ' AAPL .* x 1\b' "$work/out")" "$(grep -c . "$work/out")" "events that match a pattern"
 [ -s "$work/out" ] || fail "no event matches the pattern"
 exits 2 sluice tail --after yesterday
 exits 1 sluice query --where '{"price": [1]}' --scan-max 100

@@ -118,7 +118,7 @@ static void a_repeat_with_an_assigned_time_may_be_hidden_at_any_time(void **stat
     free(list);
 }
 
-static void repeated_counts_and_bars_read_no_events(void **state)
+static void repeated_counts_and_bars_read_no_archived_events(void **state)
 {
     struct rig *r = *state;
     struct sample_random s = { 5 };
@@ -138,8 +138,8 @@ int main(void)
         cmocka_unit_test(a_malformed_scope_changes_nothing),
         cmocka_unit_test(only_a_padded_value_passes_the_old_limit_and_earlier_lists_stay),
         cmocka_unit_test(a_repeat_with_an_assigned_time_may_be_hidden_at_any_time),
-        cmocka_unit_test_setup_teardown(repeated_counts_and_bars_read_no_events, model_begin,
-                                        model_end),
+        cmocka_unit_test_setup_teardown(repeated_counts_and_bars_read_no_archived_events,
+                                        model_begin, model_end),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
