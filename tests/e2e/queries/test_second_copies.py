@@ -84,7 +84,7 @@ def test_the_same_twin_stands_in_every_answer(node: Firm) -> None:
               [{"type": "quote", "source": "feed", "symbol": "A", "id": "q", "timestamp": NOON - S, "bidPrice": 1}])
     standing = [("feed" if n in collected else "vendor", n) for n in range(100)]
     large = json.dumps({"size": [{"numeric": [">", 50]}]})
-    words: list[Any]
+    words: Any
     for words in [], ["--type", "trade"], ["--type", "quote", "--type", "trade"], ["--symbol", "A"], ["--with-quote"]:
         assert node.trades(*words) == standing
         assert node.trades("--order", "newest", *words) == standing[::-1]
@@ -118,7 +118,7 @@ def test_the_same_twin_stands_in_every_answer(node: Firm) -> None:
 def test_a_doubtful_copy_refuses_each_sum_and_nothing_else(node: Firm) -> None:
     node.load(sales("feed", "A", range(600)) + sales("feed", "B", range(5)),
               with_own_ids(sales("vendor", "A", range(500, 600))))
-    words: list[Any]
+    words: Any
     for words in ([], ["--count"], ["--group-by", "symbol"], ["--group-by", "minute"], ["--with-quote"],
                   ["--bars", "1s"], ["--order", "newest", "--limit", 10], ["--where", '{"size": [550]}'],
                   ["--format", "parquet"], ["--dir", node.data, "--config", node.config]):

@@ -293,11 +293,11 @@ def test_revisions_with_a_range_a_pattern_and_two_sources(market: Market) -> Non
     volumes = [(20, 5), (5, 20), (20, 30), (5, 6), (20, 40)]  # of each minute: the first and the last revision
     market.store([bar(10 * revision + n, BEGIN_NS + n * 60 * S, "TWICE", source, both[revision])
                   for revision in range(2) for n, both in enumerate(volumes) for source in ("one", "two", "other")])
-    of = {"symbol": "TWICE", "source": ["one", "two"], "where": '{"volume": [{"numeric": [">=", 10]}]}'}
+    of: Options = {"symbol": "TWICE", "source": ["one", "two"], "where": '{"volume": [{"numeric": [">=", 10]}]}'}
     wanted = [(source, volume) for volume in (20, 30, 40) for source in ("one", "two")]
     for from_ns, rows in (0, wanted), (60 * S, wanted), (60 * S + 1, wanted[2:]):
-        for order, step in ({}, 1), ({"order": "newest"}, -1):
-            options = {**of, **order, "from": text(BEGIN_NS + from_ns)}
+        for order, step in (dict[str, str](), 1), ({"order": "newest"}, -1):
+            options: Options = {**of, **order, "from": text(BEGIN_NS + from_ns)}
             for got in market.command(options), market.pages(options, 1), market.pages(options, 4):
                 expect_equal([(e["source"], e["volume"]) for e in got], rows[::step], options)
 
@@ -347,7 +347,8 @@ def test_pages_get_on_with_any_scan_max() -> None:
                         trade=ev.Trade(**more))
 
     def read(options: Options, scan_max: int) -> list[Row]:
-        rows, after, seen = [], {}, set()
+        after: Options = {}
+        rows, seen = [], set()
         while True:
             query = urllib.parse.urlencode({**options, **after, "limit": 7, "scan-max": scan_max})
             with urllib.request.urlopen("http://%s/events?%s" % (m.http, query)) as answer:
@@ -368,8 +369,10 @@ def test_pages_get_on_with_any_scan_max() -> None:
                 [ev.Event(type=ev.QUOTE, source="q", id=b"%d" % n, symbol="A", timestamp_ns=BEGIN_NS + n * S - 1,
                           quote=ev.Quote(bid_price=1 + n, bid_size=1)) for n in range(60)])
         rare = {"where": '{"price": [20]}'}
-        for options, n in (({}, 41 + 5 + 60), ({"type": "bar"}, 5), (rare, 3), ({**rare, "as-sent": "true"}, 6),
-                           ({"with-quote": "true"}, 41), ({**rare, "with-quote": "true"}, 3)):
+        cases: list[tuple[Options, int]] = [
+            ({}, 41 + 5 + 60), ({"type": "bar"}, 5), (rare, 3), ({**rare, "as-sent": "true"}, 6),
+            ({"with-quote": "true"}, 41), ({**rare, "with-quote": "true"}, 3)]
+        for options, n in cases:
             for asked in options, {**options, "order": "newest"}:
                 wanted = m.pages(asked, 1000)
                 expect_equal(len(wanted), n, asked)

@@ -17,7 +17,7 @@ static struct known *add_next(struct known k)
 static void cancels_and_single_sides_of_all_symbols_are_settled_together(void **state)
 {
     enum { MANY = 2000 };
-    const struct known *trade[MANY + 1], *asked[MANY + 1];
+    const struct known *trade[MANY + 1], *asked[MANY + 1] = { 0 };
 
     for (unsigned round = 0; round < 5; round++)
         for (unsigned s = 1; s <= MANY; s++) {

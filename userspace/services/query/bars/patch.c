@@ -43,10 +43,8 @@ static int by_symbol_and_minute(const void *a, const void *b)
 static const struct patch_minute *find(const struct patch *p, const void *symbol, size_t bytes,
                                        uint64_t minute)
 {
-    struct patch_minute key;
+    const struct patch_minute key = { .symbol = XXH3_64bits(symbol, bytes), .bar.minute = minute };
 
-    key.symbol = XXH3_64bits(symbol, bytes);
-    key.bar.minute = minute;
     return bsearch(&key, p->at, p->n, sizeof key, by_symbol_and_minute);
 }
 

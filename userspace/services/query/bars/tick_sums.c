@@ -132,7 +132,7 @@ INLINE const struct scan_row *sum_up(const struct chunk *c, const struct scan_ro
     const bool has_turnover =
         which == sluice_v1_QueryRequest_Price_TRADED && c->rules->has_turnover;
     unsigned __int128 close_at = moment_of(c, first);
-    int64_t high = t.price, low = t.price, close = t.price;
+    int64_t high = t.price, low = high, close = low;
     uint64_t volume = t.size, absent = 0;
 
     ret->open = t.price;

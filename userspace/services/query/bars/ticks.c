@@ -152,7 +152,7 @@ static int on_trade(void *arg, const struct event_out *event, bool matches)
     struct adding *a = arg;
     struct making *m = a->making;
     const struct change *change = a->reads_contested ? NULL : amendments_change(&m->changes, event);
-    struct detail d;
+    struct detail d = { 0 };
     struct trade t;
     int e = change != NULL ? amendments_match(&m->changes, change, event, &m->query) : matches;
 
@@ -449,8 +449,9 @@ static int add_contested(struct adding *a)
         q.from_ns = MAX(a->times.at[i].from_ns, m->query.from_ns);
         q.to_ns = MIN(a->times.at[i].until_ns, m->query.to_ns);
         e = search_read(&layer, m->parts, &q, &to, m->result);
-        e = a->error ?: e;
         standing_fini(&layer);
+        if (a->error != 0)
+            e = a->error;
     }
     a->reads_contested = false;
     watch_list_fini(&symbols.list);

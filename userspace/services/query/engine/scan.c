@@ -439,7 +439,7 @@ static int sort_by_place(struct scan *s)
     const uint32_t words = howmany(s->stripe->events, 64);
     struct scan_row *restrict to = s->spare;
     uint64_t has[howmany(STRIPE_EVENTS_MAX, 64)];
-    uint16_t before[howmany(STRIPE_EVENTS_MAX, 64)];
+    uint16_t before[howmany(STRIPE_EVENTS_MAX, 64)] = { 0 };
     uint32_t n = 0;
 
     memset(has, 0, words * sizeof *has);

@@ -323,6 +323,7 @@ static int take_pick(struct taking *t, const struct pick *p)
     struct asof *a = t->asof;
     const struct scan_row *row = &t->scan->row[p->row];
     struct event_out restored;
+    /* cppcheck-suppress uninitvar ; it is only pointed at here */
     const struct event_out *event = a->keeps_events ? &restored : NULL;
     struct asof_quote *quote = next_quote(&a->batch);
     int e;
