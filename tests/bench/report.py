@@ -414,10 +414,9 @@ There are [many more benchmarks](../design/testing.md#benchmarks).
   causes latency spikes at multiples of 100 ms, because disk requests count against its quota for each such period.
   That hits single events much more than batches. The bench `steady` shows whether a machine stalls like this.
   On such a host, `pipeline.group_commit_us: 1700` can shorten the slowest receipts, and raises the median.
-- A query uses at most three threads of the [pool](../operate/jobs.md#the-pool). Some events are
-  [read one by one](../design/columns.md#known-limits), such as those in packs of release 0.8.
-- Beside DuckDB, Sluice is weakest with archived events, and with bars of many thousand symbols.
-  `tests/bench/questions.py` has options for both, and for real ticks, HTTP and Python.
+- The first query of the open segment, or of a pack of release 0.8, has to [make its columns](../design/columns.md#known-limits).
+- DuckDB is faster at filters that select few trades, and at bars of archived trades.
+  `tests/bench/questions.py` also has options for many symbols, real ticks, the command and Python.
 - Late events cost more CPU time as the archive grows: `tests/bench/archive.py growth` shows how much.
 - An event that comes again in another encoding is compared with the stored one, for which a block or a chunk is read.
   That is far slower in random order than in that of the log. When the queue is full, events are refused as OVERLOADED.
