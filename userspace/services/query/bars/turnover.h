@@ -10,10 +10,8 @@
 
 #include "base/decimal.h"
 
-#define TURNOVER_WORDS 5u
-
 struct turnover {
-    uint64_t word[TURNOVER_WORDS]; /* of 10^-36, in two's complement, the lowest first */
+    _BitInt(320) sum; /* of 10^-36 */
 };
 
 /* price: of 10^-18. */
