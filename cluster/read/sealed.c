@@ -261,6 +261,15 @@ int sealed_list_expand_at(struct sealed_list *list, int dir, uint64_t index)
     return i < list->n ? sealed_list_expand(list, dir, i) : 0;
 }
 
+size_t sealed_list_before(const struct sealed_list *list, uint64_t index)
+{
+    size_t i = list->n;
+
+    while (i > 0 && list->at[i - 1].next > index)
+        i--;
+    return i;
+}
+
 void sealed_list_fini(struct sealed_list *list)
 {
     if (list->at != NULL && atomic_fetch_sub(&entries_of(list)->users, 1) == 1)
@@ -626,6 +635,15 @@ int sealed_open(struct sealed_file *f, int dir, const struct sealed_segment *s)
     return 0;
 }
 
+int64_t sealed_bytes(int dir, const struct sealed_segment *s)
+{
+    struct sealed_file file;
+    const int64_t bytes = sealed_open(&file, dir, s) ?: (int64_t)file.bytes;
+
+    sealed_close(&file);
+    return bytes;
+}
+
 void sealed_close(struct sealed_file *f)
 {
     if (f->fd >= 0)
@@ -638,36 +656,6 @@ static int check_header(const struct sealed_file *f, uint64_t offset, uint64_t i
 {
     return record_check_header(h, f->seed, offset) == NULL && h->agreed.index == index ? 0
                                                                                        : -EILSEQ;
-}
-
-/* Returns whether the cache of recent records had these bytes of the payload. The header's CRC
- * proves that the cached record belongs to this offset of this segment. */
-static bool range_from_cache(const struct sealed_file *f, uint64_t offset, uint64_t index,
-                             struct record_header *h, uint64_t at, void *buf, size_t bytes)
-{
-    return recent_get_range(cache_for(f->disk), index, h, at, buf, bytes) &&
-           check_header(f, offset, index, h) == 0;
-}
-
-int sealed_read_header(const struct sealed_file *f, uint64_t offset, uint64_t index,
-                       struct log_record *ret, void *payload, size_t payload_bytes)
-{
-    struct {
-        struct record_header h;
-        uint8_t payload[64];
-    } at;
-    int e = 0;
-
-    assert(payload_bytes <= sizeof at.payload);
-    if (!range_from_cache(f, offset, index, &at.h, 0, at.payload, payload_bytes))
-        e = read_exactly(f->disk, f->fd, &at, sizeof at.h + payload_bytes, offset)
-                ?: check_header(f, offset, index, &at.h);
-    if (e < 0)
-        return tiers_note_result(e, index);
-    record_decode(&at.h, ret);
-    if (payload_bytes > 0)
-        memcpy(payload, at.payload, payload_bytes);
-    return 0;
 }
 
 static int record_from_file(const struct sealed_file *f, uint64_t offset, uint64_t index,
@@ -697,16 +685,4 @@ int sealed_read_record(const struct sealed_file *f, uint64_t offset, uint64_t in
     record_decode(h, ret);
     *ret_payload = h + 1;
     return 0;
-}
-
-int sealed_read(const struct sealed_file *f, uint64_t offset, uint64_t index, uint64_t at,
-                void *buf, size_t bytes)
-{
-    struct record_header h;
-
-    assert(at + bytes <= LOG_RECORD_BYTES_MAX - LOG_HEADER_BYTES);
-    if (range_from_cache(f, offset, index, &h, at, buf, bytes))
-        return 0;
-    return tiers_note_result(
-        read_exactly(f->disk, f->fd, buf, bytes, offset + LOG_HEADER_BYTES + at), index);
 }

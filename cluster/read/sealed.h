@@ -64,6 +64,8 @@ bool sealed_is_stub(const struct sealed_segment *s);
 int sealed_list_expand(struct sealed_list *list, int dir, size_t i);
 /* The same for the entry with that record, if there is one. */
 int sealed_list_expand_at(struct sealed_list *list, int dir, uint64_t index);
+/* The number of the list's entries that end in front of that record. */
+size_t sealed_list_before(const struct sealed_list *list, uint64_t index);
 void sealed_list_fini(struct sealed_list *list);
 
 /* Index files stand beside their segment: its name, with .idx. */
@@ -175,15 +177,11 @@ struct sealed_file {
 /* Returns 0 or a negative errno; then it is closed. */
 int sealed_open(struct sealed_file *f, int dir, const struct sealed_segment *s);
 void sealed_close(struct sealed_file *f);
+/* The size that sealed_open() finds, or its error. */
+int64_t sealed_bytes(int dir, const struct sealed_segment *s);
 /* Reads and checks the whole record at offset. buf: LOG_RECORD_BYTES_MAX, aligned to 8;
  * *ret_payload points into it. */
 int sealed_read_record(const struct sealed_file *f, uint64_t offset, uint64_t index, void *buf,
                        struct log_record *ret, const void **ret_payload);
-/* Reads the record with only the first bytes of its payload, which are not checked. */
-int sealed_read_header(const struct sealed_file *f, uint64_t offset, uint64_t index,
-                       struct log_record *ret, void *payload, size_t payload_bytes);
-/* Reads bytes of the payload of such a record, unchecked. */
-int sealed_read(const struct sealed_file *f, uint64_t offset, uint64_t index, uint64_t at,
-                void *buf, size_t bytes);
 
 #endif

@@ -73,16 +73,13 @@ static void make_indexes(const char *dir)
     for (size_t i = 0; i < list.n; i++) {
         struct index *x;
         uint64_t start;
-        size_t n;
-        void *image;
 
         must(index_save(fd, &list.at[i], &maker), "index");
         start = clock_read(CLOCK_THREAD_CPUTIME_ID);
-        must(index_make(fd, &list.at[i], &maker, &image, &n), "index");
+        must(index_make(fd, &list.at[i], &maker, &x), "index");
         spent += clock_read(CLOCK_THREAD_CPUTIME_ID) - start;
-        must(index_take(&x, image, n), "index");
         events += x->header.events;
-        bytes += n;
+        bytes += index_bytes(x);
         index_close(x);
     }
     index_maker_rest(&maker);

@@ -19,8 +19,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void *sound;
-static size_t sound_bytes;
+static struct index *sound;
 
 static void make_sound(void)
 {
@@ -62,7 +61,7 @@ static void make_sound(void)
     if (e == 0)
         e = index_build_state(b, 1, state, state_bytes);
     if (e == 0)
-        e = index_build_write(b, 1, digest, &sound, &sound_bytes);
+        e = index_build_write(b, 1, digest, &sound);
     assert(e == 0);
     free(state);
     risk_close(risk);
@@ -97,29 +96,29 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     if (sound == NULL)
         make_sound();
-    image = malloc(sound_bytes);
+    image = malloc(index_bytes(sound));
     assert(image != NULL);
-    memcpy(image, sound, sound_bytes);
+    memcpy(image, sound->image, index_bytes(sound));
     while (size > 3) {
         size_t at = (size_t)data[0] << 8 | data[1], n = data[2];
 
         data += 3;
         size -= 3;
         n = n < size ? n : size;
-        if (at + n <= sound_bytes)
+        if (at + n <= index_bytes(sound))
             memcpy(image + at, data, n);
         data += n;
         size -= n;
     }
-    make_checksums((struct index_page *)image, sound_bytes / INDEX_PAGE_BYTES);
-    e = index_take(&x, image, sound_bytes);
+    make_checksums((struct index_page *)image, index_bytes(sound) / INDEX_PAGE_BYTES);
+    e = index_take(&x, image, index_bytes(sound));
     if (e < 0) {
         assert(e == -EILSEQ);
         return 0;
     }
     e = index_walk(x);
     assert(e == 0 || e == -EILSEQ);
-    e = index_find_symbol(x, "AAPL", 4, &row);
+    e = index_find_symbol(x, "AAPL", 4, &row, &(struct index_symbol){ 0 });
     assert(e == 0 || e == 1 || e == -EILSEQ);
     read_state(x);
     index_close(x);

@@ -361,14 +361,11 @@ static void count_index(const char *dir)
     struct file_pace pace = { .piece_bytes = 1u << 20 };
     struct sealed_list list;
     struct index *index;
-    size_t bytes;
-    void *image;
 
     check(fd >= 0 && sealed_list_read(&list, fd) == 0 && list.n == 1, "no sealed segment");
     work(counted = INDEXER, true);
-    check(index_make(fd, &list.at[0], &maker, &image, &bytes) == 0, "no index was made");
+    check(index_make(fd, &list.at[0], &maker, &index) == 0, "no index was made");
     work(INDEXER, false);
-    check(index_take(&index, image, bytes) == 0, "the index is not valid");
     report("index", index->header.events);
     work(INDEXER, true);
     check(index_append_stripes(fd, &list.at[0], index->header, memfd_create("index", 0), &pace) ==

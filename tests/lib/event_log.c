@@ -149,12 +149,12 @@ size_t event_log_encode(uint8_t *buf, const struct event_log_event *e)
     bool trade = e->type == sluice_v1_EventType_TRADE;
 
     if (trade) {
-        d = put_number(d, sluice_v1_Trade_price_tag, pack_sign(e->price));
+        d = put_number(d, sluice_v1_Trade_price_tag, (uint64_t)pack_sign_wide(e->price));
         d = put_number(d, sluice_v1_Trade_price_scale_tag, e->price_scale);
         d = put_number(d, sluice_v1_Trade_size_tag, e->size);
         d = put_number(d, sluice_v1_Trade_size_scale_tag, e->size_scale);
     } else {
-        d = put_number(d, sluice_v1_Quote_bid_price_tag, pack_sign(e->price));
+        d = put_number(d, sluice_v1_Quote_bid_price_tag, (uint64_t)pack_sign_wide(e->price));
         d = put_number(d, sluice_v1_Quote_bid_size_tag, e->size);
         d = put_number(d, sluice_v1_Quote_price_scale_tag, e->price_scale);
     }

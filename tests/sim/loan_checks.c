@@ -35,11 +35,9 @@ static int compare(struct sim_node *n, const struct sealed_segment *s, const str
 {
     struct index_header header = x->header;
     struct index *own;
-    void *image;
-    size_t bytes;
-    int e = index_make(loan_files_dir(n), s, NULL, &image, &bytes);
+    int e = index_make(loan_files_dir(n), s, NULL, &own);
 
-    if ((e = e ?: index_take(&own, image, bytes)) < 0)
+    if (e < 0)
         return e;
     header.pages = own->header.pages; /* it follows from the sections */
     if (memcmp(&header, &own->header, offsetof(struct index_header, section)) != 0)

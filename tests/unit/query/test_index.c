@@ -153,7 +153,7 @@ static void expect_index(const struct event_history *h, const struct sealed_segm
 
         assert_int_equal(index_get_symbol(x, row, &symbol), 0);
         memcpy(name, symbol.name, symbol.name_bytes);
-        assert_int_equal(index_find_symbol(x, name, strlen(name), &found), 1);
+        assert_int_equal(index_find_symbol(x, name, strlen(name), &found, &symbol), 1);
         assert_int_equal(found, row);
         n = select_events(h, s, name, k);
         assert_int_equal(symbol.events, n);
@@ -162,7 +162,8 @@ static void expect_index(const struct event_history *h, const struct sealed_segm
         expect_bars(x, row, k, n);
     }
     assert_int_equal(sum, x->header.events);
-    assert_int_equal(index_find_symbol(x, "nobody", 6, &(uint32_t){ 0 }), 0);
+    assert_int_equal(
+        index_find_symbol(x, "nobody", 6, &(uint32_t){ 0 }, &(struct index_symbol){ 0 }), 0);
     free(k);
 }
 
@@ -185,15 +186,12 @@ static void an_index_has_what_its_segment_has(void **state)
 static void many_symbols_share_pages(void **state)
 {
     struct event_history *h = *state;
-    void *image;
-    size_t bytes;
 
     event_history_write(h, 2, 4000, 3000);
     for (size_t i = 0; i < h->list.n; i++) {
         struct index *x;
 
-        assert_int_equal(index_make(h->fd, &h->list.at[i], NULL, &image, &bytes), 0);
-        assert_int_equal(index_take(&x, image, bytes), 0);
+        assert_int_equal(index_make(h->fd, &h->list.at[i], NULL, &x), 0);
         expect_index(h, &h->list.at[i], x);
         index_close(x);
     }
@@ -256,14 +254,15 @@ static void a_flipped_bit_is_met_as_rot(void **state)
     struct event_history *h = *state;
     struct sample_random r = { 9 };
     char name[SEALED_NAME_BYTES];
-    size_t bytes;
-    void *image;
+    struct index *made;
     int file;
 
     event_history_write(h, 4, 3000, 3);
     assert_int_equal(index_save(h->fd, &h->list.at[0], NULL), 0);
-    assert_int_equal(index_make(h->fd, &h->list.at[0], NULL, &image, &bytes), 0);
-    free(image);
+    assert_int_equal(index_make(h->fd, &h->list.at[0], NULL, &made), 0);
+    const size_t bytes = index_bytes(made);
+
+    index_close(made);
     sealed_index_name(h->list.at[0].epoch, h->list.at[0].first, name);
     file = openat(h->fd, name, O_RDWR);
     assert_true(file >= 0);

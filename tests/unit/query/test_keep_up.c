@@ -62,16 +62,15 @@ static void begin_watching(struct rig *r)
 static bool check_offer(const struct event_history *h, size_t i, struct index_maker *m)
 {
     const struct index *x = handover_borrow(&h->list.at[i]);
-    size_t bytes;
-    void *image;
+    struct index *made;
 
-    assert_int_equal(index_make(h->fd, &h->list.at[i], m, &image, &bytes), 0);
+    assert_int_equal(index_make(h->fd, &h->list.at[i], m, &made), 0);
     if (x != NULL) {
-        assert_int_equal(x->header.pages * (size_t)INDEX_PAGE_BYTES, bytes);
-        assert_memory_equal(x->image, image, bytes);
+        assert_int_equal(index_bytes(x), index_bytes(made));
+        assert_memory_equal(x->image, made->image, index_bytes(made));
         handover_return(true);
     }
-    free(image);
+    index_close(made);
     return x != NULL;
 }
 
@@ -213,8 +212,7 @@ static void check_run(const struct part *run, struct sealed_walk *w, struct risk
     struct index_build *b = NULL;
     const void *payload;
     uint64_t offset;
-    size_t bytes;
-    void *image;
+    struct index *made;
 
     assert_int_equal(index_build_begin(&b, run->segment.epoch, run->first), 0);
     while (w->index < run->next) {
@@ -226,11 +224,11 @@ static void check_run(const struct part *run, struct sealed_walk *w, struct risk
                        record.payload_bytes))
             assert_int_equal(w->index, run->next);
     }
-    assert_int_equal(index_build_write(b, run->first, w->digest, &image, &bytes), 0);
-    assert_int_equal(run->memory->header.pages * (size_t)INDEX_PAGE_BYTES, bytes);
-    assert_memory_equal(run->memory->image, image, bytes);
+    assert_int_equal(index_build_write(b, run->first, w->digest, &made), 0);
+    assert_int_equal(index_bytes(run->memory), index_bytes(made));
+    assert_memory_equal(run->memory->image, made->image, index_bytes(made));
     index_build_close(b);
-    free(image);
+    index_close(made);
 }
 
 /* Writes an open end with more events than fit into one run. Returns its last record. */

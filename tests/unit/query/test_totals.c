@@ -52,8 +52,6 @@ static struct index *index_of_any_events(unsigned events, unsigned symbols, uint
     struct sealed_list list;
     struct event_log l;
     struct index *x;
-    size_t bytes;
-    void *image;
     int fd;
 
     fixture_dir_make(dir);
@@ -76,8 +74,7 @@ static struct index *index_of_any_events(unsigned events, unsigned symbols, uint
     event_log_close(&l);
     fd = open(dir, O_RDONLY | O_DIRECTORY);
     assert_int_equal(sealed_list_read(&list, fd), 0);
-    assert_int_equal(index_make(fd, list.at, NULL, &image, &bytes), 0);
-    assert_int_equal(index_take(&x, image, bytes), 0);
+    assert_int_equal(index_make(fd, list.at, NULL, &x), 0);
     assert_int_equal(x->header.events, events);
     sealed_list_fini(&list);
     close(fd);
@@ -127,10 +124,10 @@ static void expect_same_totals(unsigned events, unsigned symbols, uint64_t unit_
         assert_true(a.events == b.events && a.name_bytes == b.name_bytes);
         assert_memory_equal(a.name, b.name, sizeof a.name);
         assert_true(row == INDEX_ALL ||
-                    (index_find_symbol(y, a.name, a.name_bytes, &found) == 1 && found == row));
+                    (index_find_symbol(y, a.name, a.name_bytes, &found, &b) == 1 && found == row));
         expect_same_lists(x, y, row);
     }
-    assert_int_equal(index_find_symbol(y, "x", 1, &found), 0);
+    assert_int_equal(index_find_symbol(y, "x", 1, &found, &(struct index_symbol){ 0 }), 0);
     index_close(x);
     index_close(y);
 }

@@ -8,9 +8,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/compare.h"
 #include "pattern/set_private.h"
-
-#define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
 
 struct item {
     const struct set_clause *clause;

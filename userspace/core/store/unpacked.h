@@ -25,10 +25,11 @@ enum unpacked_kind {
     UNPACKED_FRAME_KEYS,
     UNPACKED_PLAIN_KEYS,
     UNPACKED_SPANS,
-    UNPACKED_VISIBLE_COUNTS, /* these two: query/engine/visible.h */
+    UNPACKED_VISIBLE_COUNTS, /* these two: opened_key() of query/engine/opened.h */
     UNPACKED_VISIBLE_BARS,
     UNPACKED_AMENDMENTS, /* these two: query/bars/search.h */
     UNPACKED_BAR_SPANS,
+    UNPACKED_SHARE_LAGS,
     UNPACKED_TIES /* trades/row_search.c */
 };
 

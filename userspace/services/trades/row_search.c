@@ -304,12 +304,9 @@ static int on_counted(void *counting, const struct event_out *event)
 
 static int events_count(const struct searching *s, const struct query *q, uint64_t *ret)
 {
-    struct query_result result = { 0 };
-    struct query_count *groups = NULL;
-    size_t n;
-    const int e = query_counts(s->parts, q, GROUP_NONE, &groups, &n, &result);
+    struct query_result result;
+    const int e = query_count(s->parts, q, &result);
 
-    free(groups);
     if (e < 0 || result.late)
         return e < 0 ? e : -ETIME;
     *ret = result.events;

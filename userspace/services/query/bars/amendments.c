@@ -328,19 +328,6 @@ static int offer_scan(void *finding, struct scan *s)
     return 0;
 }
 
-static int by_latest(const void *a, const void *b)
-{
-    const struct part *x = *(struct part *const *)a, *y = *(struct part *const *)b;
-
-    return COMPARE(y->time_max, x->time_max);
-}
-
-static void sort_latest_first(struct part_list *list)
-{
-    if (list->n > 1)
-        qsort(list->at, list->n, sizeof(struct part *), by_latest);
-}
-
 /* Closes the amendments that need nothing from this segment on. Narrows q to the times and symbols
  * in which the others have to look there, and returns whether there are any. */
 static bool narrow(struct finding *f, const struct part *segment, struct search_symbols *symbols,
@@ -391,7 +378,7 @@ static int offer_segment(struct finding *f, struct run *r, struct part *segment)
                                         .needs_places = true };
 
         e = stripes_list(r, segment, &stripes);
-        sort_latest_first(&stripes);
+        parts_sort_latest_first(&stripes);
         e = e ?: scans_visit(r, &stripes, &wish, offer_scan, f);
     }
     r->query = &f->query;
@@ -411,7 +398,7 @@ static int go_back(void *finding, struct run *r)
     int e = search_segments(r, 0, &segments);
 
     f->opens = 0;
-    sort_latest_first(&segments);
+    parts_sort_latest_first(&segments);
     for (size_t i = 0; e == 0 && i < segments.n; i++) {
         for (; waiting > 0 && f->at[waiting - 1].noted->at.ns >= segments.at[i]->time_min;
              waiting--)
@@ -432,14 +419,14 @@ static int find_trades(struct finding *f, struct parts *p, struct query_result *
     q->amendments = AMENDMENTS_TOO; /* see changes.may_hide_trades */
     q->from_ns = MAX(f->from_ns, first_ns - MIN(first_ns, AMENDMENTS_WINDOW_NS));
     q->to_ns = MIN(f->to_ns, last_ns + 1);
-    e = search_run(p, q, result, go_back, f);
+    e = run_query(p, q, result, go_back, f);
     resolve(f);
     if (e != 0 || last_ns < f->to_ns)
         return e;
     /* An id may have been used again after the range, and then an amendment names that trade. */
     q->from_ns = f->to_ns;
     q->to_ns = last_ns + 1;
-    e = search_run(p, q, result, go_back, f);
+    e = run_query(p, q, result, go_back, f);
     resolve(f);
     return e;
 }
@@ -564,7 +551,7 @@ static int find(struct parts *p, const struct query *q, uint64_t ahead_ns,
     int e;
 
     finding_init(&f, q, ahead_ns);
-    e = search_run(p, &f.query, result, collect, &f);
+    e = run_query(p, &f.query, result, collect, &f);
     f.changes.amendments = f.n;
     if (e == 0 && f.n > 0) {
         e = begin_lookups(&f) ?: find_trades(&f, p, result);
@@ -623,7 +610,7 @@ bool amendments_may_correct(struct parts *p, const struct query *q, bool may_rea
 
     finding_init(&probe.finding, q, AMENDMENTS_WINDOW_NS);
     probe.finding.query.hole = &hole;
-    const int e = search_run(p, &probe.finding.query, &result, find_correction, &probe);
+    const int e = run_query(p, &probe.finding.query, &result, find_correction, &probe);
 
     finding_fini(&probe.finding);
     return e != 0;

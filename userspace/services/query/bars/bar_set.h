@@ -12,11 +12,10 @@
 #ifndef SLUICE_STORE_BARS_BAR_SET_H
 #define SLUICE_STORE_BARS_BAR_SET_H
 
+#include "base/compare.h"
 #include "query/bars/periods.h"
 #include "query/bars/turnover.h"
 #include "query/index/format/names.h"
-
-#define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
 
 #define BAR_SOURCE_INDEX UINT32_MAX /* a minute's bar in an index does not tell its sources */
 

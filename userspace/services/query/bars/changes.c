@@ -8,7 +8,6 @@
 #include "base/alloc.h"
 #include "base/protobuf/wire_copy.h"
 #include "proto/event.pb.h"
-#include "query/bars/bar_set.h"
 #include "query/engine/scan.h"
 #include "query/index/format/fields.h"
 

@@ -9,7 +9,6 @@
 #include <sys/param.h>
 
 #include "base/alloc.h"
-#include "query/bars/bar_set.h"
 #include "query/engine/query.h"
 
 #define UNMERGED_MIN 1024u /* fewer new spans are not worth a merge */

@@ -203,32 +203,25 @@ struct survey {
     bool has_lone_bars; /* of a symbol that has no series of shorter bars there */
 };
 
-static int survey_row(void *arg, uint32_t row)
+static int survey_row(void *arg, uint32_t row, const struct index_symbol *symbol)
 {
     struct survey *survey = arg;
     const struct dates *d = survey->dates;
-    const struct opened *o = &survey->part;
-    const uint64_t from_ns = earliest_ns(d->range.from_ns, d->range.from_date);
-    struct index_count count;
-    struct index_list list;
+    struct opened_counts c;
     uint32_t minutes = 0;
     bool matters = false;
-    int e = index_counts_open(&list, o->index, row);
 
-    while (e == 0 && (e = index_counts_next(&list, &count)) == 1) {
-        const uint64_t ns = count.minute * INDEX_MINUTE_NS;
-        const bool is_wanted = ns >= from_ns && opened_wants(o, count.kind);
-        struct index_kind kind = { 0 };
-
-        e = is_wanted ? index_get_kind(o->index, count.kind, &kind) : 0;
-        if (kind.type == sluice_v1_EventType_BAR) {
+    opened_counts_open(&c, &survey->part, row, earliest_ns(d->range.from_ns, d->range.from_date),
+                       UINT64_MAX);
+    while (opened_counts_next(&c)) {
+        if (survey->part.kind[c.at.kind].type == sluice_v1_EventType_BAR) {
             minutes++;
-            matters |= time_matters(d, ns);
+            matters |= time_matters(d, c.at.minute * INDEX_MINUTE_NS);
         }
     }
     survey->has_bars |= matters;
     survey->has_lone_bars |= matters && minutes <= DATES_DAILY_MINUTES_MAX;
-    return e;
+    return c.error;
 }
 
 /* For query.skips. A segment that ends before the range can only add daily bars. It is unpacked if

@@ -110,7 +110,6 @@ struct surveying {
     struct minutes range;
     struct reporter *kind;
     uint32_t room;
-    struct index_cache cache;
 };
 
 static int note(struct feeds *f, uint32_t symbol, struct reporter by, uint32_t minute,
@@ -151,29 +150,24 @@ static bool wants_symbol(const struct surveying *s, const void *text, size_t byt
     return !feeds_is_invented(text, bytes) && (!s->lists_shared || shared_symbols_has(text, bytes));
 }
 
-static int note_row(void *arg, uint32_t row)
+static int note_row(void *arg, uint32_t row, const struct index_symbol *name)
 {
     struct surveying *s = arg;
-    struct index_symbol name;
-    struct index_count count;
-    struct index_list l;
+    struct opened_counts c;
     int64_t symbol = -1;
-    int e = index_get_symbol_next(s->part->index, &s->cache, row, &name);
+    int e = 0;
 
-    if (e < 0 || !wants_symbol(s, name.name, name.name_bytes))
-        return e;
-    e = index_counts_open(&l, s->part->index, row);
-    while (e == 0 && (e = index_counts_next(&l, &count)) == 1 && count.minute < s->range.end) {
-        e = 0;
-        if (count.minute < s->range.first || !opened_wants(s->part, count.kind))
-            continue;
+    if (!wants_symbol(s, name->name, name->name_bytes))
+        return 0;
+    opened_counts_open(&c, s->part, row, minutes_ns(s->range.first), minutes_ns(s->range.end));
+    while (e == 0 && opened_counts_next(&c)) {
         if (symbol < 0)
-            symbol = names_get(&s->feeds->symbols, 0, name.name, name.name_bytes);
+            symbol = names_get(&s->feeds->symbols, 0, name->name, name->name_bytes);
         e = symbol < 0 ? -ENOMEM
-                       : note(s->feeds, (uint32_t)symbol, s->kind[count.kind],
-                              (uint32_t)count.minute, count.events);
+                       : note(s->feeds, (uint32_t)symbol, s->kind[c.at.kind], (uint32_t)c.at.minute,
+                              c.at.events);
     }
-    return MIN(e, 0);
+    return e ?: c.error;
 }
 
 /* The counts may include withdrawn trades. Those only make the query compare more minutes. */
@@ -187,19 +181,13 @@ static int note_index(void *arg, struct opened *o, uint64_t from_ns, uint64_t to
         return e;
     s->part = o;
     s->range = minutes_of(from_ns, to_ns);
-    s->cache.number = 0;
     for (uint32_t i = 0; e == 0 && i < x->header.kinds; i++) {
-        struct index_kind k;
+        const struct index_kind *k = &o->kind[i];
 
         if (opened_wants(o, i))
-            e = index_get_kind(x, i, &k)
-                    ?: name_reporter(s->feeds, k.source, k.source_bytes, k.venue, &s->kind[i]);
+            e = name_reporter(s->feeds, k->source, k->source_bytes, k->venue, &s->kind[i]);
     }
-    if (s->run->query->symbols > 0)
-        return e ?: query_rows(s->run->query, x, note_row, s);
-    for (uint32_t row = 1; e == 0 && row <= x->header.symbols; row++)
-        e = note_row(s, row);
-    return e;
+    return e ?: query_symbol_rows(s->run->query, x, note_row, s);
 }
 
 static int survey(void *arg, struct run *r)
@@ -221,7 +209,7 @@ int feeds_survey(struct feeds *f, struct parts *p, const struct query *q, bool l
     trades.from_ns = minutes_ns(whole.first);
     trades.to_ns = minutes_ns(whole.end);
     trades.amendments = AMENDMENTS_NONE;
-    const int e = search_run(p, &trades, result, survey, &s);
+    const int e = run_query(p, &trades, result, survey, &s);
 
     free(s.kind);
     return e;

@@ -234,19 +234,6 @@ int making_run(struct making *m, const struct query *q, int (*work)(struct makin
     return run_result(&m->run, e) ?: m->result->late || m->result->full;
 }
 
-int making_rows(const struct making *m, const struct opened *o,
-                int (*each)(void *arg, uint32_t row), void *arg)
-{
-    const struct query *q = &m->query;
-    int e = 0;
-
-    if (q->symbols > 0)
-        return query_rows(q, o->index, each, arg);
-    for (uint32_t row = 1; e == 0 && row <= o->index->header.symbols; row++)
-        e = each(arg, row);
-    return e;
-}
-
 int making_events(struct making *m, struct query *q,
                   int (*each)(void *arg, const struct event_out *event), void *arg)
 {
@@ -261,11 +248,8 @@ static int contents_of_index(struct run *r, struct part *part)
     int e = opened_init(&o, r, part), contents = PART_SURVEYED;
 
     for (uint32_t i = 0; e == 0 && i < o.index->header.kinds; i++) {
-        struct index_kind kind = { 0 };
-
-        e = opened_error(&o, r, index_get_kind(o.index, i, &kind));
-        contents |= (kind.flags & KIND_AMENDS) != 0 ? PART_HAS_AMENDMENTS : 0;
-        contents |= kind.type == sluice_v1_EventType_BAR ? PART_HAS_BARS : 0;
+        contents |= (o.kind[i].flags & KIND_AMENDS) != 0 ? PART_HAS_AMENDMENTS : 0;
+        contents |= o.kind[i].type == sluice_v1_EventType_BAR ? PART_HAS_BARS : 0;
     }
     opened_fini(&o);
     return e == -ENODATA ? PART_HAS_AMENDMENTS | PART_HAS_BARS : e < 0 ? e : contents;
@@ -314,5 +298,5 @@ static int has_bars(void *arg, struct run *r)
 
 bool making_may_have_bars(struct parts *p, const struct query *q)
 {
-    return search_run(p, q, &(struct query_result){ 0 }, has_bars, NULL) != 0;
+    return run_query(p, q, &(struct query_result){ 0 }, has_bars, NULL) != 0;
 }

@@ -226,9 +226,6 @@ int making_look_at_clock(const struct making *m);
 /* Calls work() with m->run for the query, and again if the log's files have changed meanwhile. */
 int making_run(struct making *m, const struct query *q, int (*work)(struct making *m, void *arg),
                void *arg);
-/* Calls each() for the row of every wanted symbol. */
-int making_rows(const struct making *m, const struct opened *o,
-                int (*each)(void *arg, uint32_t row), void *arg);
 /* As query_events(), within the limits that are left. */
 int making_events(struct making *m, struct query *q,
                   int (*each)(void *arg, const struct event_out *event), void *arg);

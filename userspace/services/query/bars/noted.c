@@ -125,20 +125,13 @@ struct counted {
 };
 
 /* Do the counts by minute show an amendment in the query's range? Returns 1, 0 or an error. */
-static int row_has_any(void *arg, uint32_t row)
+static int row_has_any(void *arg, uint32_t row, const struct index_symbol *symbol)
 {
     const struct counted *c = arg;
-    struct index_count count;
-    struct index_list l;
-    int e = index_counts_open(&l, c->segment.index, row);
+    struct opened_counts counts;
 
-    while (e == 0 && (e = index_counts_next(&l, &count)) == 1) {
-        if (count.minute > (c->query->to_ns - 1) / INDEX_MINUTE_NS)
-            return 0;
-        e = opened_wants(&c->segment, count.kind) &&
-            count.minute >= c->query->from_ns / INDEX_MINUTE_NS;
-    }
-    return e;
+    opened_counts_open(&counts, &c->segment, row, c->query->from_ns, c->query->to_ns);
+    return opened_counts_next(&counts) ? 1 : counts.error;
 }
 
 int noted_get(struct run *r, struct part *segment, bool may_read, bool *may_hide_trades,

@@ -30,7 +30,6 @@ struct patching {
     const struct opened *part;
     struct part_list stripes;
     struct whole_minutes minutes;
-    bool *is_hidden; /* for each kind of the index: has it trades, of which the query sees none? */
 };
 
 static int by_symbol_and_minute(const void *a, const void *b)
@@ -69,39 +68,23 @@ static int mark(struct patching *p, const void *name, size_t bytes, uint64_t ns)
     return p->set.n > PATCH_MINUTES_MAX ? -E2BIG : e;
 }
 
-static int mark_row(void *arg, uint32_t row)
+/* Marks the minutes of the kinds that are hidden as a whole, by the index's counts. */
+static int mark_row(void *arg, uint32_t row, const struct index_symbol *name)
 {
     struct patching *p = arg;
-    struct index_symbol name;
-    struct index_count count;
-    struct index_list l;
-    int e =
-        index_get_symbol(p->part->index, row, &name) ?: index_counts_open(&l, p->part->index, row);
+    const struct opened all_kinds = { .index = p->part->index };
+    struct opened_counts c;
+    int e = 0;
 
-    while (e == 0 && (e = index_counts_next(&l, &count)) == 1) {
-        const uint64_t ns = count.minute * INDEX_MINUTE_NS;
+    opened_counts_open(&c, &all_kinds, row, p->minutes.from_ns, p->minutes.to_ns);
+    while (e == 0 && opened_counts_next(&c)) {
+        const struct index_kind *kind = &p->part->kind[c.at.kind];
 
-        e = p->is_hidden[count.kind] && ns >= p->minutes.from_ns && ns < p->minutes.to_ns
-                ? mark(p, name.name, name.name_bytes, ns)
-                : 0;
+        if (kind->type == sluice_v1_EventType_TRADE && (kind->flags & KIND_AMENDS) == 0 &&
+            !opened_wants(p->part, c.at.kind))
+            e = mark(p, name->name, name->name_bytes, c.at.minute * INDEX_MINUTE_NS);
     }
-    return e;
-}
-
-/* Marks the minutes of the kinds that are hidden as a whole, by the index's counts. */
-static int mark_kinds(struct patching *p)
-{
-    const struct index *x = p->part->index;
-    int e = (p->is_hidden = calloc(x->header.kinds + 1, sizeof(bool))) != NULL ? 0 : -ENOMEM;
-
-    for (uint32_t i = 0; e == 0 && i < x->header.kinds; i++) {
-        struct index_kind kind = { 0 };
-
-        e = index_get_kind(x, i, &kind);
-        p->is_hidden[i] = kind.type == sluice_v1_EventType_TRADE &&
-                          (kind.flags & KIND_AMENDS) == 0 && !opened_wants(p->part, i);
-    }
-    return e ?: making_rows(p->making, p->part, mark_row, p);
+    return e ?: c.error;
 }
 
 static int mark_scan(void *arg, struct scan *s)
@@ -209,7 +192,7 @@ static int add_marked(struct patching *p)
 
 static int make(struct patching *p)
 {
-    int e = mark_kinds(p);
+    int e = query_symbol_rows(&p->making->query, p->part->index, mark_row, p);
 
     if (e == 0 && (p->set.n > 0 || p->part->dividing_n > 0))
         e = stripes_list(&p->making->run, p->part->part, &p->stripes);
@@ -237,8 +220,9 @@ static int make(struct patching *p)
 
 int patch_get(struct making *m, const struct opened *o, struct unpacked **ret)
 {
-    const struct whole_minutes minutes = visible_minutes(o->part, m->query.from_ns, m->query.to_ns);
-    const struct unpacked_key key = visible_key(o, &m->query, minutes, UNPACKED_VISIBLE_BARS, 0);
+    const struct whole_minutes minutes =
+        whole_minutes_in(o->part, m->query.from_ns, m->query.to_ns);
+    const struct unpacked_key key = opened_key(o, &m->query, minutes, UNPACKED_VISIBLE_BARS, 0);
     struct unpacked *cached = unpacked_get(key);
 
     if (cached == NULL) {
@@ -247,7 +231,6 @@ int patch_get(struct making *m, const struct opened *o, struct unpacked **ret)
 
         bar_set_fini(&p.set);
         parts_put(&p.stripes);
-        free(p.is_hidden);
         if (e != 0) {
             free(p.patch);
             return e;

@@ -1,6 +1,6 @@
 /*
  * patch.h - replaces those one-minute bars of an index that include trades which a query does not
- * see: withdrawn ones, and those of other sources. Patches are cached (query/engine/visible.h).
+ * see: withdrawn ones, and those of other sources. Patches are cached (opened_key()).
  *
  * Thread:  that of the query. A finished patch never changes.
  * Memory:  144 bytes for each replaced minute of a symbol, and 200 more while the patch is made.
@@ -10,7 +10,6 @@
 #define SLUICE_STORE_BARS_PATCH_H
 
 #include "query/bars/making.h"
-#include "query/engine/visible.h"
 
 #define PATCH_MINUTES_MAX 131072u
 

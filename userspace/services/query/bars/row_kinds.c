@@ -38,13 +38,11 @@ int row_kinds_open(struct row_kinds *k, struct making *m, const struct opened *o
     if (!ALLOC_GROW(k->at, k->room, kinds) || !ALLOC_GROW(k->present, k->present_room, kinds))
         return -ENOMEM;
     for (uint32_t i = 0; i < kinds; i++) {
-        struct index_kind kind;
+        const struct index_kind kind = o->kind[i];
 
         if (!opened_wants(o, i))
             continue;
-        const int64_t source =
-            index_get_kind(o->index, i, &kind)
-                ?: making_name(m, &m->source_hint, kind.source, kind.source_bytes);
+        const int64_t source = making_name(m, &m->source_hint, kind.source, kind.source_bytes);
         const bool is_cold = o->part->segment.tier >= SEALED_COLD;
         const int may_hide =
             source < 0 ? (int)source : unread_may_matter(m, (uint32_t)source, is_cold);
@@ -67,26 +65,22 @@ int row_kinds_open(struct row_kinds *k, struct making *m, const struct opened *o
 
 static int read_row(struct row_kinds *k, uint32_t row)
 {
-    struct index_count count;
-    struct index_list l;
-    int e = index_counts_open(&l, k->part->index, row);
+    struct opened_counts c;
 
     while (k->n > 0)
         k->at[k->present[--k->n]].is_present = false;
-    while (e >= 0 && (e = index_counts_next(&l, &count)) == 1 &&
-           count.minute <= (k->to_ns - 1) / INDEX_MINUTE_NS) {
-        struct row_kind *kind = &k->at[count.kind];
+    opened_counts_open(&c, k->part, row, k->from_ns, k->to_ns);
+    while (opened_counts_next(&c)) {
+        struct row_kind *kind = &k->at[c.at.kind];
 
-        if (count.minute < k->from_ns / INDEX_MINUTE_NS || !opened_wants(k->part, count.kind))
-            continue;
         if (!kind->is_present) {
-            k->present[k->n++] = count.kind;
-            kind->first = count.minute;
+            k->present[k->n++] = c.at.kind;
+            kind->first = c.at.minute;
         }
         kind->is_present = true;
-        kind->last = count.minute;
+        kind->last = c.at.minute;
     }
-    return MIN(e, 0);
+    return c.error;
 }
 
 /* Does the row have two currencies? Trades without one are of none other. But if one source has
@@ -108,12 +102,10 @@ static bool has_two_currencies(const struct row_kinds *k)
 }
 
 /* Returns 1 if stored bars may take the place of only some of a minute's trades, 0, or an error. */
-static int is_partly_stored(const struct row_kinds *k, uint32_t row, const struct row_kind *kind)
+static int is_partly_stored(struct making *m, const struct index_symbol *name,
+                            const struct row_kind *kind)
 {
-    struct making *m = k->making;
-    struct index_symbol name;
-    const int64_t symbol = index_get_symbol(k->part->index, row, &name)
-                               ?: names_get(&m->symbols, 0, name.name, name.name_bytes);
+    const int64_t symbol = names_get(&m->symbols, 0, name->name, name->name_bytes);
     const int64_t venue = kind->venue == VENUE_NONE
                               ? feeds_venue(&m->names, &m->venue_hint, kind->source, NULL, 0)
                               : STORED_ANY_VENUE;
@@ -125,7 +117,7 @@ static int is_partly_stored(const struct row_kinds *k, uint32_t row, const struc
 }
 
 /* Returns 1 if the row's trades have to be read, 0, or an error. */
-static int look_at_row(void *arg, uint32_t row)
+static int look_at_row(void *arg, uint32_t row, const struct index_symbol *name)
 {
     struct row_kinds *k = arg;
     int e = read_row(k, row);
@@ -136,14 +128,15 @@ static int look_at_row(void *arg, uint32_t row)
         e = kind->is_special ? making_conditions(k->making) : 0;
         e = e ?: kind->may_hide_conditions;
         if (e == 0 && k->making->has_stored_venues)
-            e = is_partly_stored(k, row, kind);
+            e = is_partly_stored(k->making, name, kind);
     }
     return e ?: has_two_currencies(k);
 }
 
 int row_kinds_suffice(struct row_kinds *k, bool *ret)
 {
-    const int e = k->needs_look ? making_rows(k->making, k->part, look_at_row, k) : 0;
+    const int e =
+        k->needs_look ? query_symbol_rows(&k->making->query, k->part->index, look_at_row, k) : 0;
 
     *ret = e == 0;
     return MIN(e, 0);

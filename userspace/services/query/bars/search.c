@@ -12,21 +12,6 @@
 
 #define SYMBOLS_MAX 2048u
 
-int search_run(struct parts *p, const struct query *q, struct query_result *result,
-               int (*work)(void *arg, struct run *r), void *arg)
-{
-    const struct query_result before = *result;
-    struct run r;
-    int e;
-
-    do {
-        *result = before;
-        e = run_begin(&r, p, q, result) ?: work(arg, &r);
-        run_end(&r);
-    } while (run_again(&r, &e));
-    return e == -ETIME && result->late ? 1 : e;
-}
-
 int search_read(struct standing *layer, struct parts *p, const struct query *q,
                 struct query_reader *to, struct query_result *result)
 {
@@ -90,12 +75,9 @@ int search_note(struct run *r, struct part *segment, enum unpacked_kind kind, ui
                 struct unpacked **ret)
 {
     const struct query *q = r->query;
-    const uint64_t all[] = { inputs, segment->next, query_names_hash(query_symbols(q), q->symbols),
+    const uint64_t all[] = { inputs, query_names_hash(query_symbols(q), q->symbols),
                              query_names_hash(q->source, q->sources) };
-    uint8_t digest[SHA256_BYTES];
-
-    sha256(digest, segment->digest, sizeof segment->digest, all, sizeof all);
-    const struct unpacked_key key = unpacked_key(segment->first, digest, kind, 0);
+    const struct unpacked_key key = part_key(segment, kind, all, sizeof all);
 
     *ret = unpacked_get(key);
     if (*ret != NULL)

@@ -14,11 +14,6 @@
 #include "query/engine/scans.h"
 #include "query/index/format/names.h"
 
-/* Calls work() with a run of the query, and again if the log's files have changed meanwhile. Adds
- * its work to *result. */
-int search_run(struct parts *p, const struct query *q, struct query_result *result,
-               int (*work)(void *arg, struct run *r), void *arg);
-
 struct standing;
 
 /* As query_read(), or as standing_read() unless `layer` is NULL. It keeps to the part of the

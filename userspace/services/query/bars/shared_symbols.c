@@ -75,6 +75,7 @@ bool shared_symbols_has(const void *symbol, size_t bytes)
 /* --- parts ------------------------------------------------------------------------------------ */
 
 struct looking {
+    const struct opened *part;
     struct run *run;
     enum shared_symbols shared;
     bool notes_symbols;
@@ -91,50 +92,48 @@ static uint64_t joined(uint64_t source, uint64_t other)
                                                     : SOURCE_SEVERAL;
 }
 
-static int note_row(struct looking *l, const struct index *x, const struct index_symbol *name,
-                    uint32_t row)
+static int note_row(void *looking, uint32_t row, const struct index_symbol *name)
 {
+    struct looking *l = looking;
     const uint32_t symbol = hash_symbol(name->name, name->name_bytes);
-    struct index_count count;
-    struct index_list list;
-    int e = feeds_is_invented(name->name, name->name_bytes) ? 1 : index_counts_open(&list, x, row);
+    struct opened_counts c;
 
-    while (e == 0 && (e = index_counts_next(&list, &count)) == 1) {
-        struct sighting *kind = &l->kind[count.kind];
+    if (feeds_is_invented(name->name, name->name_bytes))
+        return 0;
+    opened_counts_open(&c, l->part, row, 0, UINT64_MAX);
+    while (opened_counts_next(&c)) {
+        struct sighting *kind = &l->kind[c.at.kind];
 
-        e = 0;
-        if (kind->source == SOURCE_NONE || (kind->symbol == symbol && symbol != 0))
+        if (kind->symbol == symbol && symbol != 0)
             continue;
         kind->symbol = symbol;
         pthread_mutex_lock(&table.lock);
         note_sighting(*kind);
         pthread_mutex_unlock(&table.lock);
     }
-    return MIN(e, 0);
+    return c.error;
 }
 
 static int look_at_index(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
 {
     struct looking *l = arg;
     const struct index *x = o->index;
-    struct index_symbol name;
-    struct index_cache cache;
-    int e = ALLOC_GROW(l->kind, l->room, x->header.kinds) ? 0 : -ENOMEM;
 
-    for (uint32_t i = 0; e == 0 && i < x->header.kinds; i++) {
-        struct index_kind kind;
+    if (!ALLOC_GROW(l->kind, l->room, x->header.kinds))
+        return -ENOMEM;
+    for (uint32_t i = 0; i < x->header.kinds; i++) {
+        const struct index_kind *kind = &o->kind[i];
 
-        l->kind[i] = (struct sighting){ .source = SOURCE_NONE };
-        if (!opened_wants(o, i) || (e = index_get_kind(x, i, &kind)) < 0)
+        if (!opened_wants(o, i))
             continue;
-        l->kind[i].source = XXH3_64bits(kind.source, kind.source_bytes) | 1ull << 63;
-        l->kind[i].venue = feeds_venue_code(kind.source, kind.source_bytes, kind.venue);
+        l->kind[i] =
+            (struct sighting){ .source = XXH3_64bits(kind->source, kind->source_bytes) | 1ull << 63,
+                               .venue = feeds_venue_code(kind->source, kind->source_bytes,
+                                                         kind->venue) };
         l->source = joined(l->source, l->kind[i].source);
     }
-    cache.number = 0;
-    for (uint32_t row = 1; e == 0 && l->notes_symbols && row <= x->header.symbols; row++)
-        e = index_get_symbol_next(x, &cache, row, &name) ?: note_row(l, x, &name, row);
-    return e;
+    l->part = o;
+    return l->notes_symbols ? query_symbol_rows(l->run->query, x, note_row, l) : 0;
 }
 
 static int lack_index(void *arg, const struct part_list *stripes, uint64_t from_ns, uint64_t to_ns)
@@ -225,7 +224,7 @@ int shared_symbols_find(struct parts *p, const struct query *q, struct query_res
                         enum shared_symbols *ret)
 {
     struct looking l = { 0 };
-    const int e = search_run(p, q, result, look, &l);
+    const int e = run_query(p, q, result, look, &l);
     bool is_named = q->symbols == 0;
 
     free(l.kind);

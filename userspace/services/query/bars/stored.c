@@ -622,16 +622,10 @@ struct query stored_query(const struct making *m)
 bool stored_may_count(struct making *m)
 {
     const struct query q = stored_query(m);
-    struct query_result result = { 0 };
-    struct query_count *counts = NULL;
-    size_t n = 0;
-    int e;
+    struct query_result result;
 
-    if (!making_may_have_bars(m->parts, &q))
-        return false;
-    e = query_counts(m->parts, &q, GROUP_NONE, &counts, &n, &result);
-    free(counts);
-    return e < 0 || result.late || result.events > 0;
+    return making_may_have_bars(m->parts, &q) &&
+           (query_count(m->parts, &q, &result) < 0 || result.late || result.events > 0);
 }
 
 /* The counts are to be freed, also after an error. */

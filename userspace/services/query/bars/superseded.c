@@ -31,49 +31,39 @@ struct span {
 
 struct noting {
     struct opened segment;
-    struct index_cache cache;
     struct span *span; /* of the current row, for each kind */
     struct buffer *note;
 };
 
-static int note_row(void *noting, uint32_t row)
+static int note_row(void *noting, uint32_t row, const struct index_symbol *symbol)
 {
     struct noting *n = noting;
-    const struct index *x = n->segment.index;
-    struct index_symbol symbol;
-    struct index_count count;
-    struct index_kind kind;
-    struct index_list l;
-    int e = index_counts_open(&l, x, row);
+    struct opened_counts c;
 
-    while (e == 0 && (e = index_counts_next(&l, &count)) == 1) {
-        const struct minutes minute = { (uint32_t)count.minute, (uint32_t)count.minute + 1 };
-        struct span *s = &n->span[count.kind];
+    opened_counts_open(&c, &n->segment, row, 0, UINT64_MAX);
+    while (opened_counts_next(&c)) {
+        const struct minutes minute = { (uint32_t)c.at.minute, (uint32_t)c.at.minute + 1 };
+        struct span *s = &n->span[c.at.kind];
 
-        e = 0;
-        if (!opened_wants(&n->segment, count.kind))
-            continue;
-        if (count.events > 1 || minute.first < s->all.end)
+        if (c.at.events > 1 || minute.first < s->all.end)
             s->shared = minutes_join(s->shared, minute);
         s->all = minutes_join(s->all, minute);
     }
-    for (uint32_t i = 0; e == 0 && i < x->header.kinds; i++) {
+    for (uint32_t i = 0; i < n->segment.index->header.kinds; i++) {
+        const struct index_kind *kind = &n->segment.kind[i];
         struct span *s = &n->span[i];
 
         if (s->all.end == 0)
             continue;
-        e = index_get_symbol_next(x, &n->cache, row, &symbol) ?: index_get_kind(x, i, &kind);
-        if (e < 0)
-            break;
-        const uint64_t source_hash = XXH3_64bits(kind.source, kind.source_bytes);
+        const uint64_t source_hash = XXH3_64bits(kind->source, kind->source_bytes);
 
         memcpy(s->key.source_hash, &source_hash, sizeof source_hash);
-        memcpy(s->key.symbol, symbol.name, symbol.name_bytes);
-        s->symbol_bytes = symbol.name_bytes;
+        memcpy(s->key.symbol, symbol->name, symbol->name_bytes);
+        s->symbol_bytes = symbol->name_bytes;
         buffer_put(n->note, s, offsetof(struct span, key.symbol) + s->symbol_bytes);
         *s = (struct span){ 0 };
     }
-    return e;
+    return c.error;
 }
 
 static int make_note(struct run *r, struct part *segment, struct buffer *ret)
@@ -84,12 +74,9 @@ static int make_note(struct run *r, struct part *segment, struct buffer *ret)
 
     if (e == 0 && opened_wants_any(&n.segment)) {
         n.span = calloc(x->header.kinds + 1, sizeof *n.span);
-        e = n.span == NULL          ? -ENOMEM
-            : r->query->symbols > 0 ? query_rows(r->query, x, note_row, &n)
-                                    : 0;
-        for (uint32_t row = 1; e == 0 && r->query->symbols == 0 && row <= x->header.symbols; row++)
-            e = note_row(&n, row);
-        e = opened_error(&n.segment, r, e);
+        e = n.span != NULL
+                ? opened_error(&n.segment, r, query_symbol_rows(r->query, x, note_row, &n))
+                : -ENOMEM;
     }
     free(n.span);
     opened_fini(&n.segment);
@@ -255,7 +242,7 @@ int superseded_drop(struct parts *p, const struct query *asked, struct query_res
     q.amendments = AMENDMENTS_TOO;
     q.match = NULL;
     q.expiry = NULL; /* the notes hold for all times */
-    e = search_run(p, &q, result, find_suspects, &s);
+    e = run_query(p, &q, result, find_suspects, &s);
     names_fini(&s.keys);
     free(s.seen);
     s.minutes = minutes_within(s.minutes, s.range);

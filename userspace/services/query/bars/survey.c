@@ -159,20 +159,19 @@ static void take_count(const struct periods *p, struct surveyed *s, const struct
 }
 
 /* Returns 1 if the survey has no room for this row and the later ones. */
-static int survey_row(void *arg, uint32_t row)
+static int survey_row(void *arg, uint32_t row, const struct index_symbol *symbol)
 {
     struct surveying *y = arg;
     const bool of_trades = y->making->run.query->type[0] == sluice_v1_EventType_TRADE;
     const uint64_t first = y->from_ns / INDEX_MINUTE_NS, last = (y->to_ns - 1) / INDEX_MINUTE_NS;
     uint32_t taken = UINT32_MAX; /* the kind of the count before */
     struct surveyed *s = NULL;
-    struct index_symbol symbol;
     struct index_count count;
-    int e = index_get_symbol_next(y->part->index, &y->counts.rows, row, &symbol);
+    int e;
 
-    if (e < 0 || (y->after != NULL && memcmp(symbol.name, y->after->text, sizeof symbol.name) <= 0))
-        return e;
-    struct surveyed *const known = find_symbol(y, &symbol);
+    if (y->after != NULL && memcmp(symbol->name, y->after->text, sizeof symbol->name) <= 0)
+        return 0;
+    struct surveyed *const known = find_symbol(y, symbol);
 
     if (y->place + y->fresh.symbols.n >= y->symbols_max) {
         y->survey->has_more = true;
@@ -182,7 +181,7 @@ static int survey_row(void *arg, uint32_t row)
     while (e >= 0 && (e = index_counts_next(&y->counts, &count)) == 1 && count.minute <= last) {
         if (count.minute < first || !opened_wants(y->part, count.kind))
             continue;
-        if ((s = s ?: known ?: add_symbol(&y->fresh, &symbol)) == NULL)
+        if ((s = s ?: known ?: add_symbol(&y->fresh, symbol)) == NULL)
             return -ENOMEM;
         take_count(&y->making->periods, s, &count);
         if (of_trades && count.kind != taken)
@@ -214,13 +213,12 @@ static int take_kinds(struct surveying *y)
     if (!ALLOC_GROW(y->kind, y->kinds_room, x->header.kinds))
         return -ENOMEM;
     for (uint32_t i = 0; i < x->header.kinds; i++) {
-        struct index_kind kind;
+        const struct index_kind kind = y->part->kind[i];
 
         if (!opened_wants(y->part, i))
             continue;
         const int64_t source =
-            index_get_kind(x, i, &kind)
-                ?: making_name(y->making, &y->making->source_hint, kind.source, kind.source_bytes);
+            making_name(y->making, &y->making->source_hint, kind.source, kind.source_bytes);
 
         if (source < 0)
             return (int)source;
@@ -250,8 +248,8 @@ static int survey_rows(struct surveying *y)
         return e ?: query_rows(q, x, survey_row, y);
     if (e == 0 && y->after != NULL)
         e = index_seek_symbol(x, y->after->text, &row);
-    for (; e == 0 && row <= x->header.symbols; row++)
-        e = survey_row(y, row);
+    for (struct index_symbol symbol; e == 0 && row <= x->header.symbols; row++)
+        e = index_get_symbol_next(x, &y->counts.rows, row, &symbol) ?: survey_row(y, row, &symbol);
     return e;
 }
 

@@ -29,9 +29,8 @@
 
 struct adding {
     struct making *making;
-    bool minutes_suffice; /* as far as the options go */
-    bool has_sequences;   /* one of the trades or indexes so far */
-    const struct opened *part;
+    bool minutes_suffice;    /* as far as the options go */
+    bool has_sequences;      /* one of the trades or indexes so far */
     uint64_t from_ns, to_ns; /* whole minutes of that part */
     struct unpacked *patch;  /* for the minutes of that part, or NULL */
     bool has_traits;         /* that part's index has them, and `kinds` is open */
@@ -248,15 +247,12 @@ static int add_minute(struct adding *a, uint32_t symbol, const struct index_bar 
         (struct bar_price){ more->close, more->last_ns, .source = BAR_SOURCE_INDEX });
 }
 
-static int add_row(void *arg, uint32_t row)
+static int add_row(void *arg, uint32_t row, const struct index_symbol *name)
 {
     struct adding *a = arg;
-    const struct index *x = a->part->index;
-    struct index_symbol name;
     const struct index_bar *bar;
     uint32_t symbol = UINT32_MAX;
-    int e = index_get_symbol_next(x, &a->bars.rows, row, &name)
-                ?: making_symbol(a->making, name.name, name.name_bytes, &symbol);
+    int e = making_symbol(a->making, name->name, name->name_bytes, &symbol);
 
     if (e < 0)
         return e;
@@ -264,7 +260,7 @@ static int add_row(void *arg, uint32_t row)
     e = e ?: index_list_move(&a->bars, row);
     while (e == 0 && (e = index_bars_next(&a->bars, &bar)) == 1 && bar->first_ns < a->to_ns)
         e = bar->first_ns >= a->from_ns
-                ? add_minute(a, symbol, a->patch != NULL ? patch_apply(a->patch, &name, bar) : bar)
+                ? add_minute(a, symbol, a->patch != NULL ? patch_apply(a->patch, name, bar) : bar)
                 : 0;
     return MIN(e, 0);
 }
@@ -315,7 +311,6 @@ static int minutes_suffice(void *arg, const struct opened *o, bool *ret)
     const struct part *part = o->part;
     bool needs_patch = o->dividing_n > 0;
     uint64_t trades = 0;
-    struct index_kind kind;
     int e = 0;
 
     *ret = !opened_wants_any(o);
@@ -323,8 +318,8 @@ static int minutes_suffice(void *arg, const struct opened *o, bool *ret)
         bar_cover_meets(&m->stale, 0, part->time_min, part->time_max))
         return 0;
     for (uint32_t i = 0; i < o->index->header.kinds; i++) {
-        if ((e = index_get_kind(o->index, i, &kind)) < 0)
-            return e;
+        const struct index_kind kind = o->kind[i];
+
         if (kind.type != sluice_v1_EventType_TRADE)
             continue;
         if ((kind.flags & KIND_AMENDS) != 0) {
@@ -353,12 +348,12 @@ static int add_minutes(void *arg, struct opened *o, uint64_t from_ns, uint64_t t
 {
     struct adding *a = arg;
 
-    a->part = o;
     a->from_ns = from_ns;
     a->to_ns = to_ns;
     if (!opened_wants_any(o))
         return 0;
-    return index_bars_open(&a->bars, o->index, INDEX_ALL) ?: making_rows(a->making, o, add_row, a);
+    return index_bars_open(&a->bars, o->index, INDEX_ALL)
+               ?: query_symbol_rows(&a->making->query, o->index, add_row, a);
 }
 
 static int add_all(struct making *m, void *arg)

@@ -8,12 +8,11 @@
 
 #include "query/engine/records.h"
 #include "query/engine/stripes.h"
-#include "query/engine/visible.h"
 #include "query/index/build.h"
 #include "query/index/risk/risk.h"
 
-static int scan_range(struct run *r, const struct aggregate *a, struct part *part, uint64_t from_ns,
-                      uint64_t to_ns)
+int run_scan_range(struct run *r, const struct aggregate *a, struct part *part, uint64_t from_ns,
+                   uint64_t to_ns)
 {
     struct part_list stripes;
 
@@ -32,8 +31,6 @@ static int make_totals(struct run *r, const struct part *part, struct index **re
     struct record_reader reader = { .run = r };
     uint8_t scores[BLOCK_EVENTS_MAX];
     struct index_build *b = NULL;
-    size_t bytes;
-    void *image;
     int e = index_build_begin(&b, part->segment.epoch, part->first);
 
     memset(scores, RISK_UNKNOWN, sizeof scores);
@@ -44,23 +41,22 @@ static int make_totals(struct run *r, const struct part *part, struct index **re
         e = records_get(&reader, index, &record, &payload)
                 ?: index_build_add(b, &record, payload, 0, scores);
     }
-    e = e ?: index_build_write(b, part->first, part->digest, &image, &bytes);
+    e = e ?: index_build_write(b, part->first, part->digest, ret);
     index_build_close(b);
     record_reader_fini(&reader);
-    return e ?: index_take(ret, image, bytes);
+    return e;
 }
 
 static void free_index(void *x) { index_close(x); }
 
 static int open_made_totals(struct opened *o, struct run *r, struct part *part)
 {
-    const struct unpacked_key key = unpacked_key(part->first, part->digest, UNPACKED_SUMMARY,
-                                                 (uint32_t)(part->next - part->first));
+    const struct unpacked_key key = part_key(part, UNPACKED_SUMMARY, NULL, 0);
     struct index *x;
     int e = 0;
 
     if ((o->of.cached = unpacked_get(key)) == NULL && (e = make_totals(r, part, &x)) == 0)
-        o->of.cached = unpacked_add(key, x, x->header.pages * (size_t)INDEX_PAGE_BYTES, free_index);
+        o->of.cached = unpacked_add(key, x, index_bytes(x), free_index);
     if (o->of.cached == NULL)
         return e ?: -ENOMEM;
     o->index = o->of.index = o->of.cached->data;
@@ -79,7 +75,7 @@ static int add_segment(struct run *r, const struct aggregate *a, struct part *pa
     bool suffice = e == 0;
 
     if (suffice && a->totals_suffice != NULL) {
-        const struct whole_minutes whole = visible_minutes(part, q->from_ns, q->to_ns);
+        const struct whole_minutes whole = whole_minutes_in(part, q->from_ns, q->to_ns);
 
         taken = (struct whole_minutes){ whole.from_ns ?: q->from_ns, MIN(whole.to_ns, q->to_ns) };
         suffice = opened_is_whole(&o, q) && taken.from_ns < taken.to_ns;
@@ -92,9 +88,9 @@ static int add_segment(struct run *r, const struct aggregate *a, struct part *pa
     if (e != 0 && (e != -ENODATA || a->add_stripes == NULL))
         return e;
     if (!suffice)
-        return scan_range(r, a, part, q->from_ns, q->to_ns);
-    return scan_range(r, a, part, q->from_ns, taken.from_ns)
-               ?: scan_range(r, a, part, taken.to_ns, q->to_ns);
+        return run_scan_range(r, a, part, q->from_ns, q->to_ns);
+    return run_scan_range(r, a, part, q->from_ns, taken.from_ns)
+               ?: run_scan_range(r, a, part, taken.to_ns, q->to_ns);
 }
 
 int run_aggregate_part(struct run *r, const struct aggregate *a, struct part *part)

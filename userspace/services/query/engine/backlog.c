@@ -5,229 +5,113 @@
 #include "query/engine/backlog.h"
 
 #include <errno.h>
-#include <stdlib.h>
+#include <sys/param.h>
 
 #include "query/engine/packs.h"
 #include "query/index/summary.h"
 
-/* A part whose index is open. */
-struct looked {
-    const struct part *part;
-    struct index *index;
-    struct index_record last; /* its last record */
-};
-
-static int look(struct looked *l, const struct backlog *b, size_t i)
-{
-    int e = 0;
-
-    l->part = b->list.at[i];
-    l->index = l->part->memory;
-    if (part_is_packed(l->part))
-        return -ENODATA;
-    if (l->index == NULL)
-        e = index_open(&l->index, parts_dir(b->parts), l->part->segment.epoch,
-                       l->part->segment.first);
-    if (e < 0)
-        l->index = NULL;
-    if (e == -ENOENT)
-        parts_look_again(b->parts);
-    return e < 0 ? e
-                 : index_get_record(l->index, (uint32_t)(l->part->next - 1 - l->part->first),
-                                    &l->last);
-}
-
-static void looked_close(struct looked *l)
-{
-    if (l->part->memory == NULL)
-        index_close(l->index);
-}
-
-/* Where the record ends in its segment. */
-static uint64_t end_of(const struct index_record *row)
-{
-    uint64_t bytes = LOG_HEADER_BYTES + (uint64_t)row->payload_bytes;
-
-    return row->page * (uint64_t)LOG_ALIGN + (bytes + LOG_ALIGN - 1) / LOG_ALIGN * LOG_ALIGN;
-}
-
-static int open_sums(struct backlog *b)
-{
-    b->from = b->list.n;
-    b->sum = calloc(b->list.n + 1, sizeof *b->sum);
-    return b->sum != NULL ? 0 : -ENOMEM;
-}
-
 int backlog_open(struct backlog *b, struct parts *parts, uint64_t last)
 {
-    int e;
-
-    *b = (struct backlog){ .parts = parts };
-    e = parts_get(parts, last, &b->list);
-    return e < 0 ? e : open_sums(b);
+    b->parts = parts;
+    return parts_get(parts, last, &b->list);
 }
 
-void backlog_close(struct backlog *b)
+void backlog_close(struct backlog *b) { parts_put(&b->list); }
+
+static uint64_t start_of(const struct index_record *row) { return row->page * (uint64_t)LOG_ALIGN; }
+
+static uint64_t end_of(const struct index_record *row)
 {
-    if (b->list.at != NULL)
-        parts_put(&b->list);
-    free(b->sum);
+    return start_of(row) + roundup(LOG_HEADER_BYTES + (uint64_t)row->payload_bytes, LOG_ALIGN);
 }
 
-/* Adds up the events and bytes of the parts from i on. */
-static int add_up(struct backlog *b, size_t i)
+static int add_indexed(struct part *part, const struct index *x, const struct ingestion_id *at,
+                       struct behind *to)
 {
-    while (b->from > i) {
-        struct index_record first;
-        struct looked l;
-        int e = look(&l, b, b->from - 1);
-        uint64_t bytes = l.part->log_bytes;
+    const bool is_inside = at->index >= part->first;
+    const uint32_t last_number = (uint32_t)(part->next - 1 - part->first);
+    uint32_t number = is_inside ? (uint32_t)(at->index - part->first) : 0;
+    struct index_record row, last;
+    int e = index_get_record(x, number, &row) ?: index_get_record(x, last_number, &last);
 
-        if (e == 0 && (e = index_get_record(l.index, 0, &first)) == 0)
-            bytes = end_of(&l.last) - first.page * (uint64_t)LOG_ALIGN;
-        if (e == -ENODATA)
-            e = l.part->form != PART_UNKNOWN ? 0 : -EREMOTEIO;
-        if (e == 0) {
-            b->sum[b->from - 1] = b->sum[b->from];
-            b->from--;
-            b->sum[b->from].events += l.part->events;
-            b->sum[b->from].bytes += bytes;
-        }
-        looked_close(&l);
-        if (e < 0)
-            return e;
-    }
-    return 0;
-}
+    if (e < 0)
+        return e;
+    uint64_t seen = is_inside ? MIN(at->slot + 1ull, row.events) : 0;
 
-/* The backlog within the segments of one pack, which are part i. */
-static int behind_in_pack(const struct backlog *b, size_t i, const struct ingestion_id *at,
-                          struct behind *ret)
-{
-    struct backlog pack = { .parts = b->parts };
-    int e = packs_list(parts_dir(b->parts), b->list.at[i], at->index, UINT64_MAX, &pack.list, NULL);
-
-    *ret = (struct behind){ 0 };
-    if (e == 0)
-        e = open_sums(&pack);
-    if (e == 0)
-        e = backlog_behind(&pack, at, ret);
-    if (e == -ENOENT)
-        parts_look_again(b->parts);
-    backlog_close(&pack);
+    to->events += part->events - row.first_event - seen;
+    to->bytes += end_of(&last) - (is_inside && seen == row.events ? end_of(&row) : start_of(&row));
+    if (!is_inside)
+        part->log_bytes = end_of(&last) - start_of(&row);
+    for (; e == 0 && to->since_ns == 0 && seen == row.events && number < last_number; seen = 0)
+        e = index_get_record(x, ++number, &row);
+    if (e == 0 && to->since_ns == 0 && seen < row.events)
+        to->since_ns = row.record_time_ns;
     return e;
 }
 
-/* Finds the first record from this one on that has events, and returns when the log took it. */
-static int find_since(const struct backlog *b, size_t i, uint64_t index, uint64_t *ret_ns)
+static int add_packed(int dir, const struct part *part, const struct ingestion_id *at,
+                      struct behind *to)
 {
-    struct index_record row = { .events = 0 };
-    struct sealed_file file;
-    struct log_record record;
-    struct looked l;
-    int e;
-
-    while (i < b->list.n && (b->list.at[i]->events == 0 || b->list.at[i]->next <= index))
-        i++;
-    if (i == b->list.n)
-        return 0;
-    if (b->list.at[i]->form == PART_SEGMENTS) { /* its first segments may have no events */
-        struct behind in_pack;
-
-        e = behind_in_pack(b, i, &(struct ingestion_id){ 0 }, &in_pack);
-        *ret_ns = in_pack.since_ns;
-        return e;
-    }
-    *ret_ns = b->list.at[i]->first_record_ns;
-    if (part_is_packed(b->list.at[i]))
-        return 0;
-    e = look(&l, b, i);
-    if (index < l.part->first)
-        index = l.part->first;
-    while (e == 0 && index < l.part->next &&
-           (e = index_get_record(l.index, (uint32_t)(index - l.part->first), &row)) == 0 &&
-           row.events == 0)
-        index++;
-    looked_close(&l);
-    if (e < 0)
-        return e;
-    if (row.events == 0) /* they are in the next part */
-        return find_since(b, i + 1, index, ret_ns);
-    e = sealed_open(&file, parts_dir(b->parts), &l.part->segment);
-    if (e < 0)
-        return e;
-    e = sealed_read_header(&file, row.page * (uint64_t)LOG_ALIGN, index, &record, NULL, 0);
-    sealed_close(&file);
-    *ret_ns = e == 0 ? record.time_ns : 0;
-    return e;
-}
-
-/* Adds the rest of a packed segment, and tells whether that has events. */
-static int add_packed(const struct backlog *b, const struct part *part,
-                      const struct ingestion_id *at, struct behind *to, bool *ret_rest)
-{
+    const bool is_inside = at->index >= part->first;
+    struct unpacked *scores = NULL;
     uint64_t events = part->events;
-    struct unpacked *c;
-    int e = summary_open_scores(&c, parts_dir(b->parts), &part->segment, part->digest);
+    const int e = is_inside ? summary_open_scores(&scores, dir, &part->segment, part->digest) : 0;
 
-    if (e == 0) {
+    if (scores != NULL) {
         const uint32_t *first =
-            &((const struct summary_scores *)c->data)->first_event[at->index - part->first];
+            &((const struct summary_scores *)scores->data)->first_event[at->index - part->first];
 
-        events -= at->slot < first[1] - first[0] ? first[0] + at->slot + 1 : first[1];
-        unpacked_put(c);
+        events -= MIN(first[0] + at->slot + 1ull, first[1]);
     }
+    unpacked_put(scores);
     to->events += events;
-    to->bytes += part->log_bytes / (part->next - part->first) * (part->next - 1 - at->index);
-    *ret_rest = events > 0;
+    to->bytes += is_inside
+                     ? part->log_bytes / (part->next - part->first) * (part->next - 1 - at->index)
+                     : part->log_bytes;
+    if (to->since_ns == 0 && events > 0)
+        to->since_ns = part->first_record_ns;
     return e == -ENODATA ? 0 : e;
 }
 
-int backlog_rest(const struct backlog *b, const struct part *part, const struct ingestion_id *at,
-                 uint64_t *ret_events)
+static int add_list(const struct backlog *b, const struct part_list *list,
+                    const struct ingestion_id *at, struct behind *to)
 {
-    struct behind rest = { 0 };
-    bool has_rest;
-    const int e = add_packed(b, part, at, &rest, &has_rest);
+    int e = 0;
 
-    if (e == 0)
-        *ret_events = rest.events;
+    for (size_t i = parts_search(list, at->index); e == 0 && i < list->n; i++)
+        e = backlog_add_part(b, list->at[i], at, to);
     return e;
 }
 
-int backlog_behind(struct backlog *b, const struct ingestion_id *at, struct behind *ret)
+int backlog_add_part(const struct backlog *b, struct part *part, const struct ingestion_id *at,
+                     struct behind *to)
 {
-    size_t i = parts_search(&b->list, at->index);
-    bool inside = i < b->list.n && b->list.at[i]->first <= at->index;
-    size_t whole = inside ? i + 1 : i; /* the parts from there on are wholly behind it */
-    bool rest = false;                 /* the record has events behind this one */
-    struct index_record row;
-    struct looked l;
-    int e = add_up(b, whole);
+    const int dir = parts_dir(b->parts);
+    struct part_list segments = { 0 };
+    struct part_index x = { 0 };
+    int e = 0;
 
-    if (e < 0)
-        return e;
-    *ret = (struct behind){ .events = b->sum[whole].events, .bytes = b->sum[whole].bytes };
-    if (inside && b->list.at[i]->form == PART_SEGMENTS) {
-        e = behind_in_pack(b, i++, at, ret);
-        ret->events += b->sum[whole].events;
-        ret->bytes += b->sum[whole].bytes;
-    } else if (inside && part_is_packed(b->list.at[i])) {
-        e = add_packed(b, b->list.at[i], at, ret, &rest);
-        i += !rest;
-    } else if (inside) {
-        e = look(&l, b, i);
-        if (e == 0)
-            e = index_get_record(l.index, (uint32_t)(at->index - l.part->first), &row);
-        if (e == 0) {
-            rest = at->slot + 1 < row.events;
-            ret->events += l.last.first_event + l.last.events - row.first_event -
-                           (rest ? at->slot + 1 : row.events);
-            ret->bytes += end_of(&l.last) - (rest ? row.page * (uint64_t)LOG_ALIGN : end_of(&row));
-        }
-        looked_close(&l);
+    if (at->index < part->first && part->log_bytes != 0 &&
+        (to->since_ns != 0 || part->events == 0)) {
+        to->events += part->events;
+        to->bytes += part->log_bytes;
+    } else if (part->form == PART_INDEXED) {
+        e = part_index_open(&x, dir, part) ?: add_indexed(part, x.index, at, to);
+    } else if (part->form == PART_SEGMENTS) {
+        e = packs_list(dir, part, at->index, UINT64_MAX, &segments, NULL)
+                ?: add_list(b, &segments, at, to);
+    } else {
+        e = part->form == PART_UNKNOWN ? -EREMOTEIO : add_packed(dir, part, at, to);
     }
-    if (e == 0 && ret->events > 0 && ret->since_ns == 0)
-        e = find_since(b, i, at->index + (rest ? 0 : 1), &ret->since_ns);
+    part_index_close(&x);
+    parts_put(&segments);
+    if (e == -ENOENT)
+        parts_look_again(b->parts);
     return e;
+}
+
+int backlog_behind(const struct backlog *b, const struct ingestion_id *at, struct behind *ret)
+{
+    *ret = (struct behind){ 0 };
+    return add_list(b, &b->list, at, ret);
 }

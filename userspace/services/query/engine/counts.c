@@ -8,30 +8,29 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
 #include "event/event_message.h"
 #include "proto/event.pb.h"
 #include "query/engine/scan_body.h"
 #include "query/engine/scans.h"
-#include "query/engine/visible.h"
 #include "query/index/format/fields.h"
 #include "query/index/format/names.h"
 
 struct groups {
     struct names names;
     uint64_t *events; /* by the numbers of the names */
-    uint32_t room;
+    uint32_t room, hint;
 };
 
 struct counting {
-    struct run run;
-    struct opened *part;
-    uint64_t first_minute, end_minute; /* in that part */
+    struct run *run;
+    const struct query *queries;
+    size_t queries_n;
     enum query_group group;
     struct groups groups; /* over all parts */
-    /* Counts in the current part: by the symbol's row, or by kind. */
-    uint64_t *here;
-    struct index_cache cache; /* of its symbols */
-    struct event_view view;   /* for GROUP_FIELD */
+    const struct opened *part;
+    struct whole_minutes minutes; /* in that part */
+    struct event_view view;       /* for GROUP_FIELD */
 };
 
 static void groups_fini(struct groups *g)
@@ -42,44 +41,28 @@ static void groups_fini(struct groups *g)
 }
 
 /* Adds n events to the group (tag, text). */
-static int add(struct counting *c, uint8_t tag, const void *text, size_t bytes, uint64_t n)
+static int add(struct groups *g, uint8_t tag, const void *text, size_t bytes, uint64_t n)
 {
-    int64_t number = names_get(&c->groups.names, tag, text, bytes);
+    const uint32_t known = g->names.n;
+    const int64_t number = names_get_hinted(&g->names, &g->hint, tag, text, bytes);
 
-    if (number < 0)
-        return -ENOMEM;
     if (number >= QUERY_GROUPS_MAX)
         return -E2BIG;
-    if (number >= c->groups.room) {
-        uint32_t room = c->groups.room ? 2 * c->groups.room : 256;
-        uint64_t *events = realloc(c->groups.events, room * sizeof *events);
-
-        if (events == NULL)
-            return -ENOMEM;
-        memset(events + c->groups.room, 0, (room - c->groups.room) * sizeof *events);
-        c->groups.events = events;
-        c->groups.room = room;
-    }
-    c->groups.events[number] += n;
-    c->run.result->events += n;
+    if (number < 0 || !ALLOC_GROW(g->events, g->room, g->names.n))
+        return -ENOMEM;
+    g->events[number] = (number < known ? g->events[number] : 0) + n;
     return 0;
 }
 
-static int take(struct counting *c, uint64_t minute, uint32_t kind, uint32_t row, uint64_t n)
+/* The same for events of one minute and type. name: their symbol or source, as `group` needs it. */
+static int take(struct groups *g, enum query_group group, uint64_t minute, uint8_t type,
+                const void *name, size_t bytes, uint64_t n)
 {
-    switch (c->group) {
-    case GROUP_MINUTE:
-        return add(c, 0, &minute, sizeof minute, n);
-    case GROUP_SYMBOL:
-        c->here[row] += n;
-        return 0;
-    case GROUP_TYPE:
-    case GROUP_SOURCE:
-        c->here[kind] += n;
-        return 0;
-    default:
-        return add(c, 0, "", 0, n);
-    }
+    if (group == GROUP_MINUTE)
+        return add(g, 0, &minute, sizeof minute, n);
+    if (group == GROUP_SYMBOL || group == GROUP_SOURCE)
+        return add(g, 0, name, bytes, n);
+    return add(g, group == GROUP_TYPE ? type : 0, "", 0, n);
 }
 
 /* --- groups by a field ------------------------------------------------------------------------ */
@@ -89,18 +72,18 @@ static int add_value(struct counting *c, struct body_node node, uint64_t n)
     const struct value v = body_value(node, false, c->view.made);
 
     if (v.kind == VALUE_NONE)
-        return add(c, 1, "", 0, n);
+        return add(&c->groups, 1, "", 0, n);
     if (v.bytes >= sizeof(struct query_name) || memchr(v.text, '\0', v.bytes) != NULL)
         return -EDOM;
-    return add(c, 0, v.text, v.bytes, n);
+    return add(&c->groups, 0, v.text, v.bytes, n);
 }
 
 static int count_by_field(struct counting *c, const struct event_out *event)
 {
     int e = event_view_init(&c->view, event->event, event->event_bytes, NULL, 0, NULL);
 
-    e = e ?: add_value(c, event_message_field(&c->view, c->run.query->group_field), 1);
-    c->run.result->has_misfits |= c->view.has_misfit;
+    e = e ?: add_value(c, event_message_field(&c->view, c->run->query->group_field), 1);
+    c->run->result->has_misfits |= c->view.has_misfit;
     return e;
 }
 
@@ -114,12 +97,12 @@ struct tally {
 
 static int add_tally(struct counting *c, const struct tally *t)
 {
-    const struct schema_field *f = c->run.query->group_field;
+    const struct schema_field *f = c->run->query->group_field;
     struct body_check check = { 0 };
     const struct body_node node =
         t->cell.data != NULL ? body_field(&check, f, f, t->cell) : (struct body_node){ 0 };
 
-    c->run.result->has_misfits |= check.fault != BODY_FITS;
+    c->run->result->has_misfits |= check.fault != BODY_FITS;
     return t->rows > 0 ? add_value(c, node, t->rows) : 0;
 }
 
@@ -151,12 +134,12 @@ static int count_scan_by_field(void *counting, struct scan *s)
         const uint32_t at = i % STRIPE_CHUNK_ROWS;
 
         if (at == 0)
-            scan_body_cells(s, c->run.query->group_field, s->row + i,
+            scan_body_cells(s, c->run->query->group_field, s->row + i,
                             MIN(s->rows - i, STRIPE_CHUNK_ROWS), cell,
                             memset(is_misfit, false, sizeof is_misfit));
         if ((s->row[i].flags & simple) == simple) {
             e = tally_cell(c, tally, cell[at]);
-            c->run.result->has_misfits |= is_misfit[at];
+            c->run->result->has_misfits |= is_misfit[at];
         } else if ((e = scan_event_matches(s, &s->row[i], &event)) == 1) {
             e = count_by_field(c, &event);
         }
@@ -176,16 +159,13 @@ static int count_rows(struct counting *c, struct scan *s, const struct scan_row 
     struct index_fields f;
     int e;
 
-    if (c->group == GROUP_SYMBOL)
-        return add(c, 0, symbol->text, symbol->bytes, n);
-    if (c->group == GROUP_TYPE)
-        return add(c, s->stripe->chunk[row->chunk].type, "", 0, n);
     if (c->group != GROUP_SOURCE)
-        return take(c, row->time_ns / INDEX_MINUTE_NS, 0, 0, n);
+        return take(&c->groups, c->group, row->time_ns / INDEX_MINUTE_NS,
+                    s->stripe->chunk[row->chunk].type, symbol->text, symbol->bytes, n);
     if ((e = scan_event(s, row, &event)) < 0)
         return e;
     index_fields_read(&f, event.event, event.event_bytes);
-    return add(c, 0, f.source, f.source_bytes, n);
+    return add(&c->groups, 0, f.source, f.source_bytes, n);
 }
 
 static bool is_in_group_of(const struct counting *c, const struct scan *s, const struct scan_row *a,
@@ -233,114 +213,44 @@ static int count_stripes(void *arg, const struct part_list *stripes, uint64_t fr
                          uint64_t to_ns)
 {
     struct counting *c = arg;
-    const struct schema_field *f = c->group == GROUP_FIELD ? c->run.query->group_field : NULL;
+    const struct schema_field *f = c->group == GROUP_FIELD ? c->run->query->group_field : NULL;
     const uint32_t fields = f != NULL                  ? EVENT_BODY_BIT(schema_top(f)->number)
                             : c->group == GROUP_SOURCE ? EVENT_TOP_BIT(sluice_v1_Event_source_tag)
                                                        : 0;
 
     return scans_visit(
-        &c->run, stripes,
-        &(struct scan_wish){ c->run.query, from_ns, to_ns, fields, .order = SCAN_BY_SYMBOL },
+        c->run, stripes,
+        &(struct scan_wish){ c->run->query, from_ns, to_ns, fields, .order = SCAN_BY_SYMBOL },
         f != NULL ? count_scan_by_field : count_scan, c);
 }
 
 /* --- a part ----------------------------------------------------------------------------------- */
 
-static int scan_part(struct counting *c, struct part *part, uint64_t from_ns, uint64_t to_ns)
-{
-    struct part_list stripes;
-
-    if (!part_overlaps(part, from_ns, to_ns))
-        return 0;
-    const int e =
-        stripes_list(&c->run, part, &stripes) ?: count_stripes(c, &stripes, from_ns, to_ns);
-
-    parts_put(&stripes);
-    return e;
-}
-
-/* Counts the minutes from first on and below end. */
-static int count_minutes(struct counting *c, struct opened *o, uint32_t row, uint64_t first,
-                         uint64_t end)
-{
-    struct index_count count;
-    struct index_symbol symbol;
-    struct index_list l;
-    int e;
-
-    if (first == 0 && end == UINT64_MAX && o->kinds == NULL &&
-        (c->group == GROUP_NONE || c->group == GROUP_SYMBOL)) {
-        e = index_get_symbol_next(o->index, &c->cache, row, &symbol);
-        return e == 0 ? take(c, 0, 0, row, symbol.events) : e;
-    }
-    e = index_counts_open(&l, o->index, row);
-    while (e == 0 && (e = index_counts_next(&l, &count)) == 1) {
-        if (count.minute >= end)
-            return 0;
-        e = count.minute >= first && opened_wants(o, count.kind)
-                ? take(c, count.minute, count.kind, row, count.events)
-                : 0;
-    }
-    return e;
-}
-
-static int count_row(void *counting, uint32_t row)
+static int count_row(void *counting, uint32_t row, const struct index_symbol *symbol)
 {
     struct counting *c = counting;
+    const bool by_source = c->group == GROUP_SOURCE;
+    struct opened_counts counts;
     int e = 0;
 
-    if (c->group != GROUP_SYMBOL || row != INDEX_ALL)
-        return count_minutes(c, c->part, row, c->first_minute, c->end_minute);
-    /* The list of all symbols does not say how many events of a minute each symbol has. */
-    for (uint32_t i = 1; e == 0 && i <= c->part->index->header.symbols; i++)
-        e = count_minutes(c, c->part, i, c->first_minute, c->end_minute);
-    return e;
-}
+    if (c->minutes.from_ns == 0 && c->minutes.to_ns == UINT64_MAX && c->part->is_wanted == NULL &&
+        (c->group == GROUP_NONE || c->group == GROUP_SYMBOL))
+        return take(&c->groups, c->group, 0, 0, symbol->name, symbol->name_bytes, symbol->events);
+    opened_counts_open(&counts, c->part, row, c->minutes.from_ns, c->minutes.to_ns);
+    while (e == 0 && opened_counts_next(&counts)) {
+        const struct index_kind *kind = &c->part->kind[counts.at.kind];
 
-/* Adds the counts by the index's own numbers to the groups. */
-static int take_part(struct counting *c, struct opened *o)
-{
-    const struct index_header *h = &o->index->header;
-    uint32_t n = c->group == GROUP_SYMBOL ? h->symbols + 1 : h->kinds;
-    struct index_symbol symbol;
-    struct index_kind kind;
-    int e = 0;
-
-    for (uint32_t i = 0; e == 0 && i < n; i++) {
-        if (c->here[i] == 0)
-            continue;
-        e = c->group == GROUP_SYMBOL ? index_get_symbol_next(o->index, &c->cache, i, &symbol)
-                                     : index_get_kind(o->index, i, &kind);
-        if (e < 0)
-            return e;
-        if (c->group == GROUP_SYMBOL)
-            e = add(c, 0, symbol.name, symbol.name_bytes, c->here[i]);
-        else if (c->group == GROUP_TYPE)
-            e = add(c, kind.type, "", 0, c->here[i]);
-        else
-            e = add(c, 0, kind.source, kind.source_bytes, c->here[i]);
+        e = take(&c->groups, c->group, counts.at.minute, kind->type,
+                 by_source ? kind->source : symbol->name,
+                 by_source ? kind->source_bytes : symbol->name_bytes, counts.at.events);
     }
-    return e;
+    return e ?: counts.error;
 }
 
-static int count_totals(struct counting *c, struct opened *o, struct whole_minutes minutes)
+static int count_totals(struct counting *c)
 {
-    const struct index_header *h = &o->index->header;
-    const bool local = c->group != GROUP_NONE && c->group != GROUP_MINUTE;
-    int e;
-
-    c->part = o;
-    c->first_minute = minutes.from_ns / INDEX_MINUTE_NS;
-    c->end_minute = minutes.to_ns == UINT64_MAX ? UINT64_MAX : minutes.to_ns / INDEX_MINUTE_NS;
-    c->cache.number = 0;
-    if (local && (c->here = calloc((size_t)h->symbols + h->kinds + 2, sizeof *c->here)) == NULL)
-        return -ENOMEM;
-    e = query_rows(c->run.query, o->index, count_row, c);
-    if (e == 0 && local)
-        e = take_part(c, o);
-    free(c->here);
-    c->here = NULL;
-    return e;
+    return (c->group == GROUP_SYMBOL ? query_symbol_rows
+                                     : query_rows)(c->run->query, c->part->index, count_row, c);
 }
 
 /* --- a part with withdrawn events ------------------------------------------------------------- */
@@ -352,22 +262,21 @@ static void groups_free(void *groups)
 }
 
 /* Counts whole minutes of a part into groups of their own, and adds those to the cache. */
-static int cache_counts(struct counting *c, struct opened *o, struct whole_minutes minutes,
-                        struct unpacked_key key, struct unpacked **ret)
+static int cache_counts(struct counting *c, struct unpacked_key key, struct unpacked **ret)
 {
     const struct groups all = c->groups;
-    const uint64_t events = c->run.result->events;
     struct groups *own = malloc(sizeof *own);
     int e;
 
     if (own == NULL)
         return -ENOMEM;
     c->groups = (struct groups){ 0 };
-    e = o->dividing_n > 0 ? scan_part(c, o->part, minutes.from_ns, minutes.to_ns)
-                          : count_totals(c, o, minutes);
+    e = c->part->dividing_n == 0
+            ? count_totals(c)
+            : run_scan_range(c->run, &(struct aggregate){ .arg = c, .add_stripes = count_stripes },
+                             c->part->part, c->minutes.from_ns, c->minutes.to_ns);
     *own = c->groups;
     c->groups = all;
-    c->run.result->events = events;
     if (e != 0) {
         groups_free(own);
         return e;
@@ -380,18 +289,18 @@ static int cache_counts(struct counting *c, struct opened *o, struct whole_minut
     return *ret != NULL ? 0 : -ENOMEM;
 }
 
-static int count_cached(struct counting *c, struct opened *o, struct whole_minutes minutes)
+static int count_cached(struct counting *c)
 {
     const struct unpacked_key key =
-        visible_key(o, c->run.query, minutes, UNPACKED_VISIBLE_COUNTS, c->group);
+        opened_key(c->part, c->run->query, c->minutes, UNPACKED_VISIBLE_COUNTS, c->group);
     struct unpacked *cached = unpacked_get(key);
-    int e = cached == NULL ? cache_counts(c, o, minutes, key, &cached) : 0;
+    int e = cached == NULL ? cache_counts(c, key, &cached) : 0;
     const struct groups *g = e == 0 ? cached->data : NULL;
 
     for (uint32_t i = 0; e == 0 && i < g->names.n; i++) {
         const struct name *name = &g->names.at[i];
 
-        e = add(c, name->tag, name->text, name->bytes, g->events[i]);
+        e = add(&c->groups, name->tag, name->text, name->bytes, g->events[i]);
     }
     unpacked_put(cached);
     return e;
@@ -400,14 +309,16 @@ static int count_cached(struct counting *c, struct opened *o, struct whole_minut
 static int count_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
 {
     struct counting *c = arg;
-    const bool is_masked = o->kinds != NULL && withdrawn_meets(query_withdrawn(c->run.query),
-                                                               o->part->first, o->part->next - 1);
-    const int e = opened_wants_any(o) ? query_has_row(c->run.query, o->index) : 0;
+    const bool is_masked =
+        o->is_wanted != NULL &&
+        withdrawn_meets(query_withdrawn(c->run->query), o->part->first, o->part->next - 1);
+    const int e = opened_wants_any(o) ? query_has_row(c->run->query, o->index) : 0;
 
     if (e <= 0)
         return e;
-    return (o->dividing_n > 0 || is_masked ? count_cached : count_totals)(
-        c, o, visible_minutes(o->part, from_ns, to_ns));
+    c->part = o;
+    c->minutes = whole_minutes_in(o->part, from_ns, to_ns);
+    return o->dividing_n > 0 || is_masked ? count_cached(c) : count_totals(c);
 }
 
 static int totals_suffice(void *arg, const struct opened *o, bool *ret)
@@ -422,42 +333,79 @@ static int by_minute(const void *a, const void *b)
 {
     const struct query_count *x = a, *y = b;
 
-    return (x->minute > y->minute) - (x->minute < y->minute);
+    return COMPARE(x->minute, y->minute);
 }
 
 static int by_events(const void *a, const void *b)
 {
     const struct query_count *x = a, *y = b;
 
-    if (x->events != y->events)
-        return x->events < y->events ? 1 : -1;
-    return x->type != y->type ? x->type - y->type : strcmp(x->name.text, y->name.text);
+    return COMPARE(y->events, x->events) ?: COMPARE(x->type, y->type)
+        ?: strcmp(x->name.text, y->name.text);
 }
 
-static int give(struct counting *c, struct query_count **ret_groups, size_t *ret_n)
+static int give(const struct groups *g, enum query_group group, struct query_count **ret_groups,
+                size_t *ret_n, struct query_result *result)
 {
-    struct query_count *groups = calloc(c->groups.names.n + 1, sizeof *groups);
+    struct query_count *groups = calloc(g->names.n + 1, sizeof *groups);
     size_t n = 0;
 
     if (groups == NULL)
         return -ENOMEM;
-    for (uint32_t i = 0; i < c->groups.names.n; i++) {
-        const struct name *name = &c->groups.names.at[i];
+    result->events = 0;
+    for (uint32_t i = 0; i < g->names.n; i++) {
+        const struct name *name = &g->names.at[i];
 
-        if (c->groups.events[i] == 0)
+        if (g->events[i] == 0)
             continue;
-        groups[n].events = c->groups.events[i];
+        result->events += groups[n].events = g->events[i];
         groups[n].type = name->tag;
-        if (c->group == GROUP_MINUTE)
+        if (group == GROUP_MINUTE)
             memcpy(&groups[n].minute, name->text, sizeof groups[n].minute);
         else
             memcpy(groups[n].name.text, name->text, name->bytes);
         n++;
     }
-    qsort(groups, n, sizeof *groups, c->group == GROUP_MINUTE ? by_minute : by_events);
+    qsort(groups, n, sizeof *groups, group == GROUP_MINUTE ? by_minute : by_events);
     *ret_groups = groups;
     *ret_n = n;
     return 0;
+}
+
+static int count_all(void *counting, struct run *r)
+{
+    struct counting *c = counting;
+    int e = 0;
+
+    c->run = r;
+    groups_fini(&c->groups);
+    for (size_t i = 0; e == 0 && i < c->queries_n; i++) {
+        r->query = &c->queries[i];
+        e = run_aggregate(r, &(struct aggregate){ count_part, totals_suffice, c, count_stripes });
+    }
+    return e;
+}
+
+int query_counts_together(struct parts *p, const struct query *q, size_t queries,
+                          enum query_group group, struct query_count **ret_groups, size_t *ret_n,
+                          struct query_result *ret)
+{
+    struct counting *c = calloc(1, sizeof *c);
+
+    *ret = (struct query_result){ 0 };
+    *ret_groups = NULL;
+    *ret_n = 0;
+    if (c == NULL)
+        return -ENOMEM;
+    c->queries = q;
+    c->queries_n = queries;
+    c->group = group;
+    const int e =
+        run_query(p, q, ret, count_all, c) ?: give(&c->groups, group, ret_groups, ret_n, ret);
+
+    groups_fini(&c->groups);
+    free(c);
+    return MIN(e, 0);
 }
 
 int query_counts(struct parts *p, const struct query *q, enum query_group group,
@@ -466,71 +414,30 @@ int query_counts(struct parts *p, const struct query *q, enum query_group group,
     return query_counts_together(p, q, 1, group, ret_groups, ret_n, ret);
 }
 
-int query_counts_together(struct parts *p, const struct query *q, size_t queries,
-                          enum query_group group, struct query_count **ret_groups, size_t *ret_n,
-                          struct query_result *ret)
+int query_count(struct parts *p, const struct query *q, struct query_result *ret)
 {
-    struct counting *c = calloc(1, sizeof *c);
-    bool again;
-    int e;
+    struct query_count *all;
+    const int e = query_counts(p, q, GROUP_NONE, &all, &(size_t){ 0 }, ret);
 
-    if (c == NULL)
-        return -ENOMEM;
-    do {
-        *ret = (struct query_result){ 0 };
-        c->group = group;
-        e = run_begin(&c->run, p, q, ret);
-        for (size_t i = 0; e == 0 && i < queries; i++) {
-            c->run.query = &q[i];
-            e = run_aggregate(&c->run, &(struct aggregate){ .add = count_part,
-                                                            .totals_suffice = totals_suffice,
-                                                            .arg = c,
-                                                            .add_stripes = count_stripes });
-        }
-        *ret_groups = NULL;
-        *ret_n = 0;
-        if (e == 0)
-            e = give(c, ret_groups, ret_n);
-        run_end(&c->run);
-        groups_fini(&c->groups);
-        again = run_again(&c->run, &e);
-    } while (again);
-    e = run_result(&c->run, e); /* late or full: there are no groups */
-    free(c);
+    free(all);
     return e;
-}
-
-static int add_count(struct counting *c, const struct query_count *count)
-{
-    switch (c->group) {
-    case GROUP_TYPE:
-        return add(c, count->type, "", 0, count->events);
-    case GROUP_SYMBOL:
-    case GROUP_SOURCE:
-        return add(c, 0, count->name.text, strlen(count->name.text), count->events);
-    default:
-        return take(c, count->minute, 0, 0, count->events);
-    }
 }
 
 int query_counts_add(enum query_group group, const struct query_count *more, size_t more_n,
                      struct query_count **groups, size_t *n, struct query_result *result)
 {
-    struct counting *c = calloc(1, sizeof *c);
     struct query_count *before = *groups;
+    struct groups g = { 0 };
     int e = 0;
 
-    if (c == NULL)
-        return -ENOMEM;
-    c->group = group;
-    c->run.result = result;
-    result->events = 0;
-    for (size_t i = 0; e == 0 && i < *n + more_n; i++)
-        e = add_count(c, i < *n ? &before[i] : &more[i - *n]);
-    e = e ?: give(c, groups, n);
+    for (size_t i = 0; e == 0 && i < *n + more_n; i++) {
+        const struct query_count *c = i < *n ? &before[i] : &more[i - *n];
+
+        e = take(&g, group, c->minute, c->type, c->name.text, strlen(c->name.text), c->events);
+    }
+    e = e ?: give(&g, group, groups, n, result);
     if (e == 0)
         free(before);
-    groups_fini(&c->groups);
-    free(c);
+    groups_fini(&g);
     return e;
 }

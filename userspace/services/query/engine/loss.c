@@ -69,10 +69,9 @@ static int find_next(struct parts *p, uint64_t last, uint64_t index, uint64_t *r
 {
     struct behind rest = { 0 };
     struct backlog b;
-    int e = backlog_open(&b, p, last);
+    const struct ingestion_id before = { 0, index - 1, BLOCK_EVENTS_MAX };
+    const int e = backlog_open(&b, p, last) ?: backlog_behind(&b, &before, &rest);
 
-    if (e == 0)
-        e = backlog_behind(&b, &(struct ingestion_id){ 0, index - 1, BLOCK_EVENTS_MAX }, &rest);
     backlog_close(&b);
     *ret_ns = rest.since_ns;
     return e;

@@ -15,8 +15,9 @@ struct opened {
     struct part *part;
     struct part_index of;
     struct index *index; /* of.index */
-    uint8_t *kinds;      /* for each kind's number: is it wanted? NULL: all are */
-    bool has_expired;    /* some events of a wanted kind have, and others not */
+    struct index_kind *kind;
+    bool *is_wanted;  /* for each kind; NULL: all are */
+    bool has_expired; /* some events of a wanted kind have, and others not */
     /* The withdrawals that may hide some events of a wanted kind, and leave others. */
     const struct withdrawal **dividing;
     uint32_t dividing_n, dividing_room;
@@ -35,20 +36,47 @@ static inline int opened_error(const struct opened *o, struct run *r, int e)
 
 static inline bool opened_wants(const struct opened *o, uint32_t kind)
 {
-    return o->kinds == NULL || o->kinds[kind] != 0;
+    return o->is_wanted == NULL || o->is_wanted[kind];
 }
 
 static inline bool opened_wants_any(const struct opened *o)
 {
-    return o->kinds == NULL || memchr(o->kinds, 1, o->index->header.kinds) != NULL;
+    return o->is_wanted == NULL || memchr(o->is_wanted, 1, o->index->header.kinds) != NULL;
 }
 
 /* May the index's totals by minute be used, as far as pattern, expiry and last index go? If a
- * withdrawal divides the part, the caller must also correct the totals: see visible.h. */
+ * withdrawal divides the part, the caller must also correct the totals: see opened_key(). */
 static inline bool opened_is_whole(const struct opened *o, const struct query *q)
 {
     return !query_reads_events(q) && !o->has_expired && o->part->next - 1 <= q->last;
 }
+
+/* The whole minutes of a range in a part. A bound beyond the part's events is 0 or UINT64_MAX, so
+ * that queries for different ranges can share a correction. Empty if from_ns >= to_ns. */
+struct whole_minutes {
+    uint64_t from_ns, to_ns;
+};
+
+struct whole_minutes whole_minutes_in(const struct part *part, uint64_t from_ns, uint64_t to_ns);
+
+/* Totals include withdrawn events. The first query scans the part for a correction, and caches it
+ * under this key, which has every input. opened_is_whole() must hold. */
+struct unpacked_key opened_key(const struct opened *o, const struct query *q,
+                               struct whole_minutes minutes, enum unpacked_kind kind,
+                               uint32_t number);
+
+/* Goes through a row's counts of the wanted kinds, in the minutes that meet a range. */
+struct opened_counts {
+    struct index_count at;
+    int error; /* after the last one */
+    const struct opened *of;
+    uint64_t first_minute, last_minute;
+    struct index_list list;
+};
+
+void opened_counts_open(struct opened_counts *c, const struct opened *o, uint32_t row,
+                        uint64_t from_ns, uint64_t to_ns);
+bool opened_counts_next(struct opened_counts *c);
 
 /* Work that adds up events: counts, bars, or a survey. */
 struct aggregate {
@@ -67,5 +95,8 @@ struct aggregate {
 int run_aggregate(struct run *r, const struct aggregate *a);
 /* The same for one part of r->list. */
 int run_aggregate_part(struct run *r, const struct aggregate *a, struct part *part);
+/* Gives add_stripes() a range of a segment, unless its totals show that it has no wanted events. */
+int run_scan_range(struct run *r, const struct aggregate *a, struct part *part, uint64_t from_ns,
+                   uint64_t to_ns);
 
 #endif

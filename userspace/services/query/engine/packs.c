@@ -111,6 +111,15 @@ int packs_list(int dir, const struct part *part, uint64_t first, uint64_t last,
     return e;
 }
 
+struct unpacked_key part_key(const struct part *part, enum unpacked_kind kind, const void *inputs,
+                             size_t bytes)
+{
+    uint8_t digest[SHA256_BYTES];
+
+    sha256(digest, part->digest, sizeof part->digest, inputs, bytes);
+    return unpacked_key(part->first, digest, kind, (uint32_t)(part->next - part->first));
+}
+
 int part_index_open(struct part_index *ret, int dir, const struct part *part)
 {
     *ret = (struct part_index){ .index = part->memory, .is_file = part_has_file(part) };

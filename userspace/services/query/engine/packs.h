@@ -20,6 +20,10 @@ struct part *packs_part(int dir, const struct sealed_segment *s);
 int packs_list(int dir, const struct part *part, uint64_t first, uint64_t last,
                struct part_list *ret, bool *ret_moved);
 
+/* The key of a cached result about a part's records. inputs: all else that it depends on. */
+struct unpacked_key part_key(const struct part *part, enum unpacked_kind kind, const void *inputs,
+                             size_t bytes);
+
 /* The index of a part, wherever it is. */
 struct part_index {
     struct index *index; /* of a packed segment: its summary */

@@ -77,10 +77,6 @@ void parts_put_one(struct part *part)
 {
     if (atomic_fetch_sub(&part->users, 1) > 1)
         return;
-    for (struct part_note *note = part->notes, *next; note != NULL; note = next) {
-        next = note->next;
-        free(note);
-    }
     if (part->whole != NULL)
         parts_put_one(part->whole);
     handover_close(part->memory);
@@ -198,25 +194,10 @@ static void claim(const struct parts *p, uint64_t first)
         handover_claim(first);
 }
 
-/* Makes a part of the index that was built here for a whole segment. It takes the index. */
-static int push_built(struct parts *p, const struct sealed_segment *s, struct index *x)
-{
-    int e;
-
-    parts_note_origin(p, x->header.risk_origin);
-    e = parts_push_index(p, s, x, true);
-    if (e == 0 && p->owner)
-        handover_offer(x);
-    return e;
-}
-
 static int read_segment(struct parts *p, const struct sealed_segment *s, struct index_maker *m,
                         uint64_t *without)
 {
-    struct sealed_file file;
     struct index *x;
-    size_t bytes;
-    void *image;
     int e = index_open_valid(&x, p->dir, s); /* the file may be newer than the list */
 
     if (e == 0) {
@@ -226,18 +207,21 @@ static int read_segment(struct parts *p, const struct sealed_segment *s, struct 
     }
     if (e != -ENOENT && e != -EILSEQ)
         return e;
-    e = p->sealed_max == 0 ? sealed_open(&file, p->dir, s) : -EAGAIN;
-    if (e < 0)
-        return e;
-    *without += file.bytes;
-    sealed_close(&file);
+    const int64_t bytes = p->sealed_max == 0 ? sealed_bytes(p->dir, s) : -EAGAIN;
+
+    if (bytes < 0)
+        return (int)bytes;
+    *without += (uint64_t)bytes;
     if (*without > PARTS_WITHOUT_BYTES_MAX)
         return -EFBIG;
     claim(p, s->first);
-    e = parts_make_index(p, s, m, &image, &bytes);
-    if (e == 0)
-        e = index_take(&x, image, bytes);
-    return e ?: push_built(p, s, x);
+    if ((e = parts_make_index(p, s, m, &x)) < 0)
+        return e;
+    parts_note_origin(p, x->header.risk_origin);
+    e = parts_push_index(p, s, x, true);
+    if (e == 0 && p->owner)
+        handover_offer(x);
+    return e;
 }
 
 /* The log's base tells the latest time of an archived event. So a new node answers queries for
@@ -581,24 +565,29 @@ void parts_put(struct part_list *list)
     *list = (struct part_list){ 0 };
 }
 
+static int by_latest(const void *a, const void *b)
+{
+    const struct part *x = *(struct part *const *)a, *y = *(struct part *const *)b;
+
+    return COMPARE(y->time_max, x->time_max);
+}
+
+void parts_sort_latest_first(struct part_list *list)
+{
+    if (list->n > 1)
+        qsort(list->at, list->n, sizeof(struct part *), by_latest);
+}
+
 struct part *parts_find(struct parts *p, uint64_t index)
 {
     struct part *part = NULL;
-    size_t low = 0, high;
 
     if (pthread_mutex_trylock(&p->lock) != 0)
         return NULL;
-    high = p->n;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
+    const size_t i = parts_search(&(struct part_list){ .at = p->at, .n = p->n }, index);
 
-        if (p->at[middle]->first <= index)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    if (low > 0 && index < p->at[low - 1]->next && index >= p->first) {
-        part = p->at[low - 1];
+    if (i < p->n && index >= p->at[i]->first && index >= p->first) {
+        part = p->at[i];
         atomic_fetch_add(&part->users, 1);
     }
     pthread_mutex_unlock(&p->lock);
@@ -621,9 +610,8 @@ static bool is_packed_now(const struct parts *p, const struct part *part)
 int parts_mend(struct parts *p, const struct part *part)
 {
     char name[SEALED_NAME_BYTES];
-    struct index *x = NULL;
-    size_t bytes, i = 0;
-    void *image;
+    struct index *x;
+    size_t i = 0;
     int e;
 
     if (is_packed_now(p, part)) {
@@ -633,12 +621,12 @@ int parts_mend(struct parts *p, const struct part *part)
     pthread_mutex_lock(&p->lock);
     while (i < p->n && p->at[i] != part)
         i++;
-    e = i < p->n ? parts_make_index(p, &part->segment, NULL, &image, &bytes) : 0;
-    if (i < p->n && e == 0)
-        e = index_take(&x, image, bytes);
-    if (x != NULL)
-        e = parts_push_index(p, &part->segment, x, true);
-    if (x != NULL && e == 0) {
+    const bool is_listed = i < p->n;
+
+    e = is_listed ? parts_make_index(p, &part->segment, NULL, &x)
+                        ?: parts_push_index(p, &part->segment, x, true)
+                  : 0;
+    if (is_listed && e == 0) {
         struct part *old = p->at[i];
 
         sealed_index_name(part->segment.epoch, part->segment.first, name);

@@ -19,6 +19,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "base/compare.h"
 #include "cluster/read/sealed.h"
 #include "query/index/index.h"
 
@@ -36,12 +37,6 @@ enum part_form {
 
 enum part_contents { PART_SURVEYED = 1, PART_HAS_AMENDMENTS = 2, PART_HAS_BARS = 4 };
 
-/* A result about a part, which is freed with the part. It begins a block from malloc(). */
-struct part_note {
-    struct part_note *next;
-    uint64_t key;
-};
-
 struct part {
     _Atomic unsigned users;
     _Atomic uint8_t contents; /* noted by the first query for bars, so that others need not look */
@@ -52,9 +47,9 @@ struct part {
     uint64_t first, next;          /* its records */
     uint64_t time_min, time_max;   /* of its events */
     uint64_t events;
-    uint64_t record_time_ns;  /* of its last record */
-    uint64_t first_record_ns; /* not for PART_INDEXED */
-    uint64_t log_bytes;       /* only for PART_SEGMENTS and PART_PACKED */
+    uint64_t record_time_ns;    /* of its last record */
+    uint64_t first_record_ns;   /* not for PART_INDEXED */
+    _Atomic uint64_t log_bytes; /* for PART_INDEXED: 0 until a backlog has needed them */
     /* Its last records are left to the next segment, which a node with another segment size has
      * begun. Then the times, the events and the digest are still those of all. */
     bool is_cut;
@@ -65,7 +60,6 @@ struct part {
     struct part *whole;
     struct index *memory; /* NULL: the index is a file, or the part is not PART_INDEXED */
     struct index *offer; /* in a sealed segment's last run: its whole index (handover.h), or NULL */
-    struct part_note *notes; /* of share_lag.h, the most recently used first */
 };
 
 static inline bool part_has_file(const struct part *part)
@@ -139,6 +133,8 @@ struct part_list {
 /* All parts with records up to `last` (UINT64_MAX: all records). */
 int parts_get(struct parts *p, uint64_t last, struct part_list *ret);
 void parts_put(struct part_list *list);
+/* Sorts the parts by their latest events, the latest first. */
+void parts_sort_latest_first(struct part_list *list);
 /* The number of the first part that has this record or a later one; list->n: there is none. */
 size_t parts_search(const struct part_list *list, uint64_t index);
 

@@ -12,11 +12,10 @@
 #define RETRY_NS (100 * NS_PER_MS)
 
 int parts_make_index(struct parts *p, const struct sealed_segment *s, struct index_maker *m,
-                     void **ret_image, size_t *ret_bytes)
+                     struct index **ret)
 {
     struct reservation memory = { .user = BUDGET_INDEX, .bytes = budget_index_bytes() };
-    const int e =
-        budget_try(&memory) ? index_make(p->dir, s, m, ret_image, ret_bytes) : BUDGET_SHORT;
+    const int e = budget_try(&memory) ? index_make(p->dir, s, m, ret) : BUDGET_SHORT;
 
     budget_release(&memory);
     return e;

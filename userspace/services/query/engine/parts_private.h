@@ -55,7 +55,7 @@ struct index_maker;
 
 /* As index_make(), or BUDGET_SHORT if the memory budget has no room for it now. */
 int parts_make_index(struct parts *p, const struct sealed_segment *s, struct index_maker *m,
-                     void **ret_image, size_t *ret_bytes);
+                     struct index **ret);
 /* Repeats bring_up() while it lacks memory for the records up to `last`, as long as the thread's
  * reservation may wait. It releases the lock between two attempts. */
 int parts_within_budget(struct parts *p, uint64_t last, int (*bring_up)(struct parts *, uint64_t));

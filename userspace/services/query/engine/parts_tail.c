@@ -59,12 +59,10 @@ static size_t first_run_from(const struct parts *p, uint64_t first)
 static int write_run(struct parts *p, const struct index_build *b, uint64_t first)
 {
     const size_t from = first_run_from(p, first), n = p->n;
-    struct index *x = NULL;
-    void *image = NULL;
-    size_t bytes = 0;
-    int e = index_build_write(b, first, p->tail.digest, &image, &bytes);
+    struct index *x;
+    const int e = index_build_write(b, first, p->tail.digest, &x)
+                      ?: parts_push_index(p, &p->tail.segment, x, true);
 
-    e = e ?: index_take(&x, image, bytes) ?: parts_push_index(p, &p->tail.segment, x, true);
     if (e < 0)
         return e;
     assert(p->at[from]->first == first && p->at[n]->next == p->tail.index);
@@ -228,12 +226,10 @@ int parts_tail_read(struct parts *p, uint64_t last, const _Atomic bool *stop)
 static int offer_index(struct parts *p, const struct sealed_segment *s)
 {
     struct part *last = p->at[p->n - 1];
-    void *image = NULL;
-    size_t bytes = 0;
-    int e = index_gather_end(p->dir, s, &p->tail, p->risk, p->gathered.build, &image, &bytes);
 
     assert(last->next == p->tail.index && last->offer == NULL);
-    e = e ?: index_take(&last->offer, image, bytes);
+    const int e = index_gather_end(p->dir, s, &p->tail, p->risk, p->gathered.build, &last->offer);
+
     if (e == 0)
         handover_offer(last->offer);
     return e;

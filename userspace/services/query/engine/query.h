@@ -197,6 +197,8 @@ struct query_count {
  * ended late or full, there are none. */
 int query_counts(struct parts *p, const struct query *q, enum query_group group,
                  struct query_count **ret_groups, size_t *ret_n, struct query_result *ret);
+/* Only their sum, as ret->events. */
+int query_count(struct parts *p, const struct query *q, struct query_result *ret);
 /* Adds up the counts of several queries, which differ only in their ranges and their match(). */
 int query_counts_together(struct parts *p, const struct query *q, size_t queries,
                           enum query_group group, struct query_count **ret_groups, size_t *ret_n,

@@ -73,6 +73,21 @@ bool run_again(struct run *r, int *e)
     return again;
 }
 
+int run_query(struct parts *p, const struct query *q, struct query_result *result,
+              int (*work)(void *arg, struct run *r), void *arg)
+{
+    const struct query_result before = *result;
+    struct run r;
+    int e;
+
+    do {
+        *result = before;
+        e = run_begin(&r, p, q, result) ?: work(arg, &r);
+        run_end(&r);
+    } while (run_again(&r, &e));
+    return e == -ETIME && result->late ? 1 : e;
+}
+
 int run_result(const struct run *r, int e)
 {
     return e > 0 || (e == -ETIME && r->result->late) ? 0 : e;

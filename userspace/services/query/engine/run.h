@@ -27,6 +27,11 @@ void run_end(struct run *r);
  * the run's error *e becomes BUDGET_SHORT. */
 bool run_again(struct run *r, int *e);
 
+/* Calls work() with a run of the query, and again as run_again() says. Adds its work to *result.
+ * Returns as work(), and 1 if the query has ended late. */
+int run_query(struct parts *p, const struct query *q, struct query_result *result,
+              int (*work)(void *arg, struct run *r), void *arg);
+
 /* The return value of a query. Ending late or full is no error, because its result says so. */
 int run_result(const struct run *r, int e);
 

@@ -12,11 +12,8 @@
 #include "base/clock.h"
 #include "query/engine/scans.h"
 
-#define NOTES_MAX 32u /* of one part */
-
-/* What one part adds to the lags. The part keeps it as a note. */
+/* What one part adds to the lags. */
 struct tally {
-    struct part_note note;
     uint64_t estimated;
     bool is_hurried; /* a later count can be exact */
     struct share_lag of[];
@@ -33,43 +30,19 @@ static uint64_t earliest(const struct share_lags *l)
     return index;
 }
 
-static bool is_inside(const struct part *part, const struct ingestion_id *at)
+/* The same positions give the same key, and so do all positions in front of the part. */
+static struct unpacked_key key_of(const struct part *part, const struct share_lags *l)
 {
-    return at->index >= part->first && at->index < part->next;
-}
-
-/* Hashes all that a part's tally depends on. The same positions give the same key, and so do all
- * positions in front of the part. */
-static uint64_t key_of(const struct part *part, const struct share_lags *l)
-{
-    uint64_t key = l->shares;
+    uint64_t state[SHARE_LAG_SHARES_MAX];
 
     for (uint32_t k = 0; k < l->shares; k++) {
         const struct ingestion_id *at = &l->at[k];
-        const uint64_t state = at->index < part->first ? l->of[k].since_ns == 0
-                               : is_inside(part, at)
-                                   ? 3 + at->index * 2 * BLOCK_EVENTS_MAX + at->slot
-                                   : 2;
 
-        key = (key ^ key >> 29 ^ state) * 0x9e3779b97f4a7c15u + k;
+        state[k] = at->index < part->first  ? l->of[k].since_ns == 0
+                   : at->index < part->next ? 3 + at->index * 2 * BLOCK_EVENTS_MAX + at->slot
+                                            : 2;
     }
-    return key;
-}
-
-/* Counts all events of each share. */
-static int read_symbols(const struct index *x, uint32_t shares, struct tally *t)
-{
-    struct index_cache cache = { .number = 0 };
-    struct index_symbol symbol;
-
-    for (uint32_t row = 1; row <= x->header.symbols; row++) {
-        const int e = index_get_symbol_next(x, &cache, row, &symbol);
-
-        if (e < 0)
-            return e;
-        t->of[hash_symbol(symbol.name, symbol.name_bytes) % shares].events += symbol.events;
-    }
-    return 0;
+    return part_key(part, UNPACKED_SHARE_LAGS, state, l->shares * sizeof *state);
 }
 
 /* Do the symbols' counts suffice? They tell neither where an event is, nor when the log took it. */
@@ -86,6 +59,15 @@ struct recount {
     const struct share_lags *lags;
     struct tally *tally;
 };
+
+static int count_symbol(void *recount, uint32_t row, const struct index_symbol *symbol)
+{
+    const struct recount *c = recount;
+
+    c->tally->of[hash_symbol(symbol->name, symbol->name_bytes) % c->lags->shares].events +=
+        symbol->events;
+    return 0;
+}
 
 /* Adds the rows that follow their share's position. The log's time never goes back, so a share's
  * first event has the earliest one. */
@@ -128,29 +110,19 @@ static int scan_events(const struct backlog *b, struct part *part, const struct 
 }
 
 /* Assumes that each share's events are spread evenly over the segment. */
-static int estimate(const struct backlog *b, const struct part *part, const struct index *x,
-                    const struct share_lags *l, struct tally *t)
+static int estimate(const struct backlog *b, struct part *part, const struct share_lags *l,
+                    struct tally *t)
 {
     for (uint32_t k = 0; k < l->shares; k++) {
-        const struct ingestion_id *at = &l->at[k];
-        struct index_record row = { .record_time_ns = part->first_record_ns };
-        uint64_t rest = part->events;
-        int e = 0;
+        struct behind rest = { 0 };
+        const int e = l->at[k].index < part->next ? backlog_add_part(b, part, &l->at[k], &rest) : 0;
 
-        if (part->form == PART_PACKED) {
-            e = is_inside(part, at) ? backlog_rest(b, part, at, &rest) : 0;
-        } else if (is_inside(part, at)) {
-            e = index_get_record(x, (uint32_t)(at->index - part->first), &row);
-            rest -= MIN(rest, row.first_event + MIN(at->slot + 1ull, row.events));
-        } else {
-            e = index_get_record(x, 0, &row);
-        }
         if (e < 0)
             return e;
-        if (t->of[k].events > 0 && rest > 0 && rest < part->events)
+        if (t->of[k].events > 0 && rest.events > 0 && rest.events < part->events)
             t->estimated |= 1ull << k;
-        t->of[k].events = howmany(t->of[k].events * rest, part->events);
-        t->of[k].since_ns = row.record_time_ns;
+        t->of[k].events = howmany(t->of[k].events * rest.events, part->events);
+        t->of[k].since_ns = rest.since_ns;
     }
     return 0;
 }
@@ -158,12 +130,14 @@ static int estimate(const struct backlog *b, const struct part *part, const stru
 static int tally_segment(const struct backlog *b, struct part *part, const struct share_lags *l,
                          struct tally *t)
 {
+    static const struct query all;
     struct part_index x;
-    int e = part_index_open(&x, parts_dir(b->parts), part) ?: read_symbols(x.index, l->shares, t);
+    int e = part_index_open(&x, parts_dir(b->parts), part)
+                ?: query_symbol_rows(&all, x.index, count_symbol, &(struct recount){ l, t });
 
     if (e == 0 && needs_events(part, l, t)) {
         t->is_hurried = part->form != PART_PACKED && clock_monotonic_ns() > l->exact_until_ns;
-        e = part->form == PART_PACKED || t->is_hurried ? estimate(b, part, x.index, l, t)
+        e = part->form == PART_PACKED || t->is_hurried ? estimate(b, part, l, t)
                                                        : scan_events(b, part, l, t);
     }
     part_index_close(&x);
@@ -184,8 +158,7 @@ static int tally_pack(const struct backlog *b, const struct part *part, const st
     e = e ?: count_list(b, &segments, &inner);
     memcpy(t->of, inner.of, l->shares * sizeof *t->of);
     t->estimated = inner.estimated;
-    if (segments.at != NULL)
-        parts_put(&segments);
+    parts_put(&segments);
     return e;
 }
 
@@ -200,44 +173,21 @@ static void add_tally(const struct part *part, const struct tally *t, struct sha
     l->estimated |= t->estimated;
 }
 
-/* Takes the note with this key out of the part's list. If there is none, it makes room for one. */
-static struct tally *take_note(struct part *part, uint64_t key)
-{
-    uint32_t notes = 0;
-
-    for (struct part_note **at = &part->notes; *at != NULL; at = &(*at)->next) {
-        struct part_note *note = *at;
-
-        if (note->key != key && ++notes < NOTES_MAX)
-            continue;
-        *at = note->next;
-        if (note->key == key)
-            return (struct tally *)note;
-        free(note);
-        break;
-    }
-    return NULL;
-}
-
-static void put_note(struct part *part, uint64_t key, struct tally *t)
-{
-    t->note = (struct part_note){ .next = part->notes, .key = key };
-    part->notes = &t->note;
-}
-
 static int count_part(const struct backlog *b, struct part *part, struct share_lags *l)
 {
-    const uint64_t key = key_of(part, l);
-    struct tally *t = take_note(part, key);
+    const struct unpacked_key key = key_of(part, l);
+    const size_t bytes = sizeof(struct tally) + l->shares * sizeof *l->of;
+    struct unpacked *cached = unpacked_get(key);
+    struct tally *t;
 
-    if (t != NULL) {
-        add_tally(part, t, l);
-        put_note(part, key, t);
+    if (cached != NULL) {
+        add_tally(part, cached->data, l);
+        unpacked_put(cached);
         return 0;
     }
     if (clock_monotonic_ns() > l->deadline_ns)
         return -ETIMEDOUT;
-    t = calloc(1, sizeof *t + l->shares * sizeof *t->of);
+    t = calloc(1, bytes);
     if (t == NULL)
         return -ENOMEM;
     const int e =
@@ -248,7 +198,7 @@ static int count_part(const struct backlog *b, struct part *part, struct share_l
     if (e < 0 || t->is_hurried)
         free(t);
     else
-        put_note(part, key, t);
+        unpacked_put(unpacked_add(key, t, bytes, free));
     return e;
 }
 

@@ -38,77 +38,71 @@ uint64_t query_names_hash(const struct query_name *name, unsigned n)
     return hash;
 }
 
-/* The list and the rows have the same order, so one pass over both finds those in common. */
-static int watched_rows(const struct watch_list *w, const struct index *x,
-                        int (*each)(void *arg, uint32_t row), void *arg)
+/* A watch list and the rows have the same order, so one pass over both finds those in common.
+ * w NULL: all rows are wanted. */
+static int walk_rows(const struct watch_list *w, const struct index *x, query_row_fn *each,
+                     void *arg)
 {
-    const struct query_name *name = w->at, *end = w->at + w->n;
     struct index_symbol symbol;
     struct index_cache cache;
-    uint32_t row = 1;
-    int e = index_seek_symbol(x, name->text, &row);
+    uint32_t row = 1, at = 0;
+    int e = w != NULL ? index_seek_symbol(x, w->at->text, &row) : 0;
 
     cache.number = 0;
-    for (; e == 0 && name < end && row <= x->header.symbols; row++) {
+    for (; e == 0 && (w == NULL || at < w->n) && row <= x->header.symbols; row++) {
         e = index_get_symbol_next(x, &cache, row, &symbol);
         if (e < 0)
             return e;
-        while (name < end && memcmp(name->text, symbol.name, sizeof symbol.name) < 0)
-            name++;
-        if (name < end && strlen(name->text) == symbol.name_bytes &&
-            memcmp(name->text, symbol.name, symbol.name_bytes) == 0)
-            e = each(arg, row);
+        while (w != NULL && at < w->n &&
+               memcmp(w->at[at].text, symbol.name, sizeof symbol.name) < 0)
+            at++;
+        if (w == NULL || (at < w->n && strlen(w->at[at].text) == symbol.name_bytes &&
+                          memcmp(w->at[at].text, symbol.name, symbol.name_bytes) == 0))
+            e = each(arg, row, &symbol);
     }
     return e;
 }
 
-int query_rows(const struct query *q, const struct index *x, int (*each)(void *arg, uint32_t row),
-               void *arg)
+int query_symbol_rows(const struct query *q, const struct index *x, query_row_fn *each, void *arg)
 {
     int e = 0;
 
-    if (q->symbols == 0)
-        return each(arg, INDEX_ALL);
-    if (query_has_watch_list(q))
-        return watched_rows(q->watch, x, each, arg);
+    if (q->symbols == 0 || query_has_watch_list(q))
+        return walk_rows(q->symbols > 0 ? q->watch : NULL, x, each, arg);
     for (unsigned i = 0; e == 0 && i < q->symbols; i++) {
+        struct index_symbol symbol;
         uint32_t row;
 
-        e = index_find_symbol(x, q->symbol[i].text, strlen(q->symbol[i].text), &row);
-        e = e == 1 ? each(arg, row) : e;
+        e = index_find_symbol(x, q->symbol[i].text, strlen(q->symbol[i].text), &row, &symbol);
+        e = e == 1 ? each(arg, row, &symbol) : e;
     }
     return e;
 }
 
-static int is_a_row(void *arg, uint32_t row) { return 1; }
+int query_rows(const struct query *q, const struct index *x, query_row_fn *each, void *arg)
+{
+    const struct index_symbol all = { .events = (uint32_t)x->header.events };
+
+    return q->symbols == 0 ? each(arg, INDEX_ALL, &all) : query_symbol_rows(q, x, each, arg);
+}
+
+static int is_a_row(void *arg, uint32_t row, const struct index_symbol *symbol) { return 1; }
 
 int query_has_row(const struct query *q, const struct index *x)
 {
     return query_rows(q, x, is_a_row, NULL);
 }
 
-struct found_stripes {
-    const struct index *index;
-    uint64_t bits;
-};
-
-static int add_stripes(void *found, uint32_t row)
+static int add_stripes(void *bits, uint32_t row, const struct index_symbol *symbol)
 {
-    struct found_stripes *f = found;
-    struct index_symbol symbol;
-    const int e = index_get_symbol(f->index, row, &symbol);
-
-    f->bits |= e == 0 ? symbol.stripes : 0;
-    return e;
+    *(uint64_t *)bits |= symbol->stripes;
+    return 0;
 }
 
 int query_stripes(const struct query *q, const struct index *x, uint64_t *ret)
 {
     const bool wants_all = q->symbols == 0 || query_has_watch_list(q);
-    struct found_stripes found = { .index = x, .bits = wants_all ? UINT64_MAX : 0 };
-    const int e = wants_all ? 0 : query_rows(q, x, add_stripes, &found);
 
-    if (e == 0)
-        *ret = found.bits;
-    return e;
+    *ret = wants_all ? UINT64_MAX : 0;
+    return wants_all ? 0 : query_rows(q, x, add_stripes, ret);
 }

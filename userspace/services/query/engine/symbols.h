@@ -30,10 +30,13 @@ bool query_wants_symbol(const struct query *q, const void *text, size_t bytes);
 /* For the keys of cached results. */
 uint64_t query_names_hash(const struct query_name *name, unsigned n);
 
-/* Calls each() for the row of every named symbol that the index has, or for INDEX_ALL if the query
- * names none. Returns the first result of each() that is not 0, or the index's error. */
-int query_rows(const struct query *q, const struct index *x, int (*each)(void *arg, uint32_t row),
-               void *arg);
+typedef int query_row_fn(void *arg, uint32_t row, const struct index_symbol *symbol);
+
+/* Calls each() for every symbol of the index that the query wants. Returns the first result of
+ * each() that is not 0, or the index's error. */
+int query_symbol_rows(const struct query *q, const struct index *x, query_row_fn *each, void *arg);
+/* The same, but if the query names no symbols, each() only gets the row INDEX_ALL. */
+int query_rows(const struct query *q, const struct index *x, query_row_fn *each, void *arg);
 
 /* Has the index any such row? Returns 1, 0 or an error. */
 int query_has_row(const struct query *q, const struct index *x);

@@ -434,16 +434,13 @@ static int source_outline(void *arg, uint64_t index, struct record_outline *ret)
     const struct committed *c = arg;
     const int dir = open(c->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     struct sealed_list list = { 0 };
-    size_t i = 0;
     int e;
 
     if (dir < 0)
         return -errno;
-    e = sealed_list_read_brief(&list, dir);
-    if (e == 0)
-        e = sealed_list_expand_at(&list, dir, index);
-    while (e == 0 && i < list.n && list.at[i].next <= index)
-        i++;
+    e = sealed_list_read_brief(&list, dir) ?: sealed_list_expand_at(&list, dir, index);
+    const size_t i = sealed_list_before(&list, index);
+
     if (e == 0)
         e = i < list.n && list.at[i].first <= index ? outline_in(dir, &list.at[i], index, ret)
                                                     : -ENODATA;

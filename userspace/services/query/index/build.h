@@ -16,7 +16,7 @@
 
 #include "base/hash.h"
 #include "cluster/log/log.h"
-#include "query/index/format/format.h"
+#include "query/index/index.h"
 
 struct index_build;
 struct risk;
@@ -40,10 +40,10 @@ uint64_t index_build_events_taken(void);
  * state may be left out (0 bytes). */
 int index_build_state(struct index_build *b, uint64_t origin, const uint8_t *state, size_t bytes);
 
-/* Writes the index of the build's records from `first` on, to be freed by the caller. It is the
- * same as if the build had begun there. The build does not change, and may take more records.
+/* Writes the index of the build's records from `first` on in memory. It is the same as if the build
+ * had begun there. The build does not change, and may take more records.
  * digest: the chain's at the last record. */
 int index_build_write(const struct index_build *b, uint64_t first,
-                      const uint8_t digest[SHA256_BYTES], void **ret_image, size_t *ret_bytes);
+                      const uint8_t digest[SHA256_BYTES], struct index **ret);
 
 #endif

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <sys/param.h>
 
+#include "base/compare.h"
 #include "base/job/budget.h"
 #include "base/protobuf/wire.h"
 #include "proto/event.pb.h"
@@ -144,9 +145,7 @@ struct counts {
 
 static int by_number(const void *a, const void *b)
 {
-    const uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-
-    return (x > y) - (x < y);
+    return COMPARE(*(const uint32_t *)a, *(const uint32_t *)b);
 }
 
 static int write_minute(struct writing *w, struct counts *c)
@@ -319,7 +318,7 @@ static const struct pages *section_of(const struct writing *w, enum index_sectio
 }
 
 /* Puts the header and the sections together, and gives each page its checksum. */
-static int join_sections(struct writing *w, void **ret_image, size_t *ret_bytes)
+static int join_sections(struct writing *w, struct index **ret)
 {
     struct index_header *h = &w->header;
     const uint32_t seed = index_seed(h->digest);
@@ -344,13 +343,11 @@ static int join_sections(struct writing *w, void **ret_image, size_t *ret_bytes)
     }
     for (uint32_t i = 0; i < pages; i++)
         page[i].crc = index_page_crc(&page[i], seed, i);
-    *ret_image = page;
-    *ret_bytes = pages * sizeof *page;
-    return 0;
+    return index_take_built(ret, page, pages * sizeof *page);
 }
 
 int index_build_write(const struct index_build *b, uint64_t first,
-                      const uint8_t digest[SHA256_BYTES], void **ret_image, size_t *ret_bytes)
+                      const uint8_t digest[SHA256_BYTES], struct index **ret)
 {
     const uint64_t next = b->first + b->records;
     struct writing w = { .build = b,
@@ -366,7 +363,7 @@ int index_build_write(const struct index_build *b, uint64_t first,
     w.header.events = first < next ? b->events - b->record[first - b->first].first_event : 0;
     w.item = b->item + (b->events - w.header.events);
     memcpy(w.header.digest, digest, SHA256_BYTES);
-    e = write_sections(&w) ?: join_sections(&w, ret_image, ret_bytes);
+    e = write_sections(&w) ?: join_sections(&w, ret);
     for (enum index_section s = 0; s < SECTION_N; s++)
         pages_fini(&w.section[s]);
     return e;

@@ -15,14 +15,13 @@
 
 /* The scores are those of `old`, unless that is NULL. */
 static int make_within_budget(int dir, const struct sealed_segment *s, struct index_maker *m,
-                              const struct index *old, void **ret_image, size_t *ret_bytes)
+                              const struct index *old, struct index **ret)
 {
     struct reservation memory;
     int e;
 
     budget_take(&memory, BUDGET_INDEX, budget_index_bytes(), NULL);
-    e = old != NULL ? index_make_keeping_scores(dir, s, old, ret_image, ret_bytes)
-                    : index_make(dir, s, m, ret_image, ret_bytes);
+    e = old != NULL ? index_make_keeping_scores(dir, s, old, ret) : index_make(dir, s, m, ret);
     budget_release(&memory);
     return e == BUDGET_SHORT ? -ENOMEM : e; /* the writers of packs report strerror() */
 }
@@ -36,36 +35,34 @@ static int write_summary(struct pack_writer *w, int dir, const struct sealed_seg
     const uint64_t origin = x->header.risk_origin;
     struct index_maker maker = { 0 };
     struct index *renewed = NULL;
-    void *image = NULL;
-    size_t bytes = 0;
     int e = origin > 1 ? state_reach_from_pack(&maker.risk, dir, s->first, origin) : -ENOENT;
 
     if (e == -ENOENT)
         return summary_write(w, x);
-    e = e ?: make_within_budget(dir, s, &maker, NULL, &image, &bytes);
+    e = e ?: make_within_budget(dir, s, &maker, NULL, &renewed);
     index_maker_rest(&maker);
-    e = e ?: index_take(&renewed, image, bytes);
     e = e ?: summary_write(w, renewed);
     index_close(renewed);
     return e;
 }
 
-/* A summary is never renewed, so it cannot have bars that ignore `sequence`, or kinds without their
- * traits. But readers have seen the scores of such an index, and new ones may differ. */
-static int from_old_index(struct pack_writer *w, int dir, const struct sealed_segment *s,
-                          const struct index *old)
+/* Makes the index first. It keeps the scores of `old`, unless that is NULL. */
+static int from_segment(struct pack_writer *w, int dir, const struct sealed_segment *s,
+                        const struct index *old)
 {
     struct index *x = NULL;
-    void *image = NULL;
-    size_t bytes = 0;
-    int e = make_within_budget(dir, s, NULL, old, &image, &bytes);
+    int e = make_within_budget(dir, s, NULL, old, &x);
 
-    e = e ?: index_take(&x, image, bytes) ?: write_summary(w, dir, s, x);
+    if (e == 0 && old == NULL)
+        indexer_offer(dir, s, x);
+    e = e ?: write_summary(w, dir, s, x);
     index_close(x);
     return e;
 }
 
-/* An index of version 2 is of no use, because it has 0 for an unknown score. */
+/* A summary is never renewed, so it cannot have bars that ignore `sequence`, or kinds without their
+ * traits. But readers have seen the scores of such an index, and new ones may differ. An index of
+ * version 2 is of no use, because it has 0 for an unknown score. */
 static int from_file(struct pack_writer *w, int dir, const struct sealed_segment *s)
 {
     struct index *x;
@@ -76,25 +73,7 @@ static int from_file(struct pack_writer *w, int dir, const struct sealed_segment
     if (x->header.version >= 5 && index_has_traits(x))
         e = write_summary(w, dir, s, x);
     else
-        e = x->header.version > 2 ? from_old_index(w, dir, s, x) : -ENOENT;
-    index_close(x);
-    return e;
-}
-
-static int from_segment(struct pack_writer *w, int dir, const struct sealed_segment *s)
-{
-    struct index *x;
-    size_t bytes;
-    void *image;
-    int e = make_within_budget(dir, s, NULL, NULL, &image, &bytes);
-
-    if (e < 0)
-        return e;
-    indexer_offer(dir, s, image, bytes);
-    e = index_take(&x, image, bytes);
-    if (e < 0)
-        return e;
-    e = write_summary(w, dir, s, x);
+        e = x->header.version > 2 ? from_segment(w, dir, s, x) : -ENOENT;
     index_close(x);
     return e;
 }
@@ -106,7 +85,7 @@ int store_describe(void *arg, int dir, const struct sealed_segment *s, struct pa
     if (e == -ENOENT && indexer_await(dir, s))
         e = from_file(w, dir, s);
     if (e == -ENOENT || e == -EILSEQ)
-        e = from_segment(w, dir, s);
+        e = from_segment(w, dir, s, NULL);
     return e == 0 ? fingerprints_write(w, dir, s) : e;
 }
 

@@ -16,18 +16,13 @@ void handover_claim(uint64_t first) { claimed = first; }
 uint64_t handover_claimed(void) { return claimed; }
 uint64_t handover_bytes(void) { return offered_bytes; }
 
-static uint64_t bytes_of(const struct index *x)
-{
-    return x->header.pages * (uint64_t)INDEX_PAGE_BYTES;
-}
-
 void handover_offer(struct index *x)
 {
     assert(x->image != NULL);
     pthread_mutex_lock(&lock);
     if (ALLOC_GROW(offer, room, offers + 1)) {
         offer[offers++] = x;
-        offered_bytes += bytes_of(x);
+        offered_bytes += index_bytes(x);
     }
     pthread_mutex_unlock(&lock);
     jobs_hurry("index");
@@ -40,7 +35,7 @@ static void end_offers(const struct index *x, uint64_t last)
 
     for (size_t i = 0; i < offers; i++) {
         if (offer[i] == x || offer[i]->header.next - 1 <= last)
-            offered_bytes -= bytes_of(offer[i]);
+            offered_bytes -= index_bytes(offer[i]);
         else
             offer[kept++] = offer[i];
     }

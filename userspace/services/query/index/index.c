@@ -121,18 +121,15 @@ static bool page_is_good(const struct index_page *p, uint32_t seed, uint32_t num
     return p->used <= INDEX_ROOM && p->crc == index_page_crc(p, seed, number);
 }
 
-int index_take(struct index **ret, void *image, size_t bytes)
+int index_take_built(struct index **ret, void *image, size_t bytes)
 {
     struct index *x = calloc(1, sizeof *x);
-    const struct index_page *page = image;
     int e = x == NULL ? -ENOMEM : bytes < INDEX_PAGE_BYTES ? -EILSEQ : 0;
 
     if (e == 0) {
         x->file = -1;
         e = take_header(x, image, bytes);
     }
-    for (uint32_t i = 0; e == 0 && i < x->header.pages; i++)
-        e = page_is_good(&page[i], x->seed, i) ? 0 : -EILSEQ;
     if (e < 0) {
         free(image);
         free(x);
@@ -141,6 +138,20 @@ int index_take(struct index **ret, void *image, size_t bytes)
     x->image = image;
     *ret = x;
     return 0;
+}
+
+int index_take(struct index **ret, void *image, size_t bytes)
+{
+    struct index *x = NULL;
+    int e = index_take_built(&x, image, bytes);
+
+    for (uint32_t i = 0; e == 0 && i < x->header.pages; i++)
+        e = page_is_good(&x->image[i], x->seed, i) ? 0 : -EILSEQ;
+    if (e == 0)
+        *ret = x;
+    else
+        index_close(x);
+    return e;
 }
 
 void index_close(struct index *x)
@@ -255,18 +266,31 @@ int index_get_record(const struct index *x, uint32_t number, struct index_record
     return index_get_record_next(x, &cache, number, ret);
 }
 
+static int get_kind(const struct index *x, struct index_cache *cache, uint32_t number,
+                    struct index_kind *ret)
+{
+    int e = number < x->header.kinds ? 0 : -EILSEQ;
+
+    if (e == 0 && x->totals != NULL)
+        *ret = totals_kinds(x)[number];
+    else if (e == 0)
+        e = index_get_row_next(x, cache, SECTION_KINDS, number, sizeof *ret, ret);
+    return e == 0 && ret->source_bytes > sizeof ret->source ? -EILSEQ : e;
+}
+
 int index_get_kind(const struct index *x, uint32_t number, struct index_kind *ret)
 {
-    struct index_cache cache;
-    int e;
+    return get_kind(x, &(struct index_cache){ .number = 0 }, number, ret);
+}
 
-    if (x->totals != NULL)
-        return totals_get_kind(x, number, ret);
-    cache.number = 0;
-    e = number < x->header.kinds
-            ? index_get_row_next(x, &cache, SECTION_KINDS, number, sizeof *ret, ret)
-            : -EILSEQ;
-    return e == 0 && ret->source_bytes > sizeof ret->source ? -EILSEQ : e;
+int index_get_kinds(const struct index *x, struct index_kind **ret)
+{
+    struct index_cache cache = { .number = 0 };
+    int e = (*ret = malloc((x->header.kinds + 1ull) * sizeof **ret)) != NULL ? 0 : -ENOMEM;
+
+    for (uint32_t i = 0; e == 0 && i < x->header.kinds; i++)
+        e = get_kind(x, &cache, i, &(*ret)[i]);
+    return e;
 }
 
 bool index_has_traits(const struct index *x)
@@ -344,7 +368,8 @@ int index_seek_symbol(const struct index *x, const char name[INDEX_SYMBOL_BYTES]
     return 0;
 }
 
-int index_find_symbol(const struct index *x, const char *name, size_t bytes, uint32_t *ret)
+int index_find_symbol(const struct index *x, const char *name, size_t bytes, uint32_t *ret,
+                      struct index_symbol *ret_symbol)
 {
     char wanted[INDEX_SYMBOL_BYTES] = { 0 };
     struct index_symbol row;
@@ -361,6 +386,7 @@ int index_find_symbol(const struct index *x, const char *name, size_t bytes, uin
             break;
         if (row.name_bytes == bytes) {
             *ret = number;
+            *ret_symbol = row;
             return 1;
         }
     }

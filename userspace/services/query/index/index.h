@@ -29,16 +29,25 @@ struct index {
  * the system's error. The caller compares header.digest to see whether the segment has changed
  * since. */
 int index_open(struct index **ret, int dir, uint64_t epoch, uint64_t first);
-/* Opens an image from index_build_write() in memory, and owns it from then on, also on failure. */
+/* Opens the bytes of an index in memory, and owns them from then on, also on failure. */
 int index_take(struct index **ret, void *image, size_t bytes);
+/* The same for an image that was just built, so its pages need no check. */
+int index_take_built(struct index **ret, void *image, size_t bytes);
 void index_close(struct index *x); /* safe on NULL */
 /* Reads all pages, and checks them. */
 int index_check(const struct index *x);
+
+static inline size_t index_bytes(const struct index *x)
+{
+    return x->header.pages * (size_t)INDEX_PAGE_BYTES;
+}
 
 /* --- rows: number below header.next - header.first, kinds, symbols + 2 ------------------------ */
 
 int index_get_record(const struct index *x, uint32_t number, struct index_record *ret);
 int index_get_kind(const struct index *x, uint32_t number, struct index_kind *ret);
+/* All kinds. The caller frees *ret, also after an error. */
+int index_get_kinds(const struct index *x, struct index_kind **ret);
 /* False if a release before 0.9 has made the index, or if it is damaged. */
 bool index_has_traits(const struct index *x);
 int index_get_symbol(const struct index *x, uint32_t number, struct index_symbol *ret);
@@ -56,7 +65,8 @@ int index_get_row_next(const struct index *x, struct index_cache *cache, enum in
                        uint32_t number, uint32_t bytes, void *ret);
 /* Finds a symbol's row. Returns 1 with the row's number, 0 if no event has the symbol, or an
  * error. */
-int index_find_symbol(const struct index *x, const char *name, size_t bytes, uint32_t *ret);
+int index_find_symbol(const struct index *x, const char *name, size_t bytes, uint32_t *ret,
+                      struct index_symbol *ret_symbol);
 /* The first row whose name is not below this one, which has zeros after it. It is symbols + 1 if
  * there is none. */
 int index_seek_symbol(const struct index *x, const char name[INDEX_SYMBOL_BYTES], uint32_t *ret);

@@ -26,11 +26,9 @@ static bool sleep_briefly(struct job *j) { return job_sleep_until(j, job_now_ns(
 
 uint64_t index_loan_wait_ns(int dir, const struct sealed_segment *s)
 {
-    struct sealed_file file;
-    const uint64_t bytes = sealed_open(&file, dir, s) == 0 ? file.bytes : 0;
+    const int64_t bytes = sealed_bytes(dir, s);
 
-    sealed_close(&file);
-    return WAIT_NS * MAX(bytes / WAIT_BYTES, 1);
+    return WAIT_NS * (uint64_t)MAX(bytes / WAIT_BYTES, 1);
 }
 
 /* Waits until the maker has the index. -EAGAIN: the job is hurried, or stops. */

@@ -63,8 +63,7 @@ struct backlog {
     struct draft {
         struct seen *of;
         uint64_t origin;
-        void *image; /* NULL once it is written */
-        size_t bytes;
+        struct index *index; /* NULL once it is written */
         int failed;
     } slot[2];
 };
@@ -166,16 +165,23 @@ static int note_index(struct indexer *x, struct seen *s, uint64_t origin, int e)
                     (unsigned long long)s->segment.first, explain(e));
 }
 
+static int write_index(int dir, const struct seen *s, const struct index *index)
+{
+    pthread_mutex_lock(&writing);
+    const int e = index_write(dir, &s->segment, index);
+
+    pthread_mutex_unlock(&writing);
+    return e;
+}
+
 static void end_draft(void *arg, unsigned slot)
 {
     struct backlog *b = arg;
     struct draft *d = &b->slot[slot];
 
-    pthread_mutex_lock(&writing);
-    d->failed = d->failed ?: index_write(b->dir, &d->of->segment, d->image, d->bytes);
-    pthread_mutex_unlock(&writing);
-    free(d->image);
-    d->image = NULL;
+    d->failed = d->failed ?: write_index(b->dir, d->of, d->index);
+    index_close(d->index);
+    d->index = NULL;
 }
 
 /* With the lock of `running`. Does its indexer take steps, or will it after a burst? */
@@ -212,7 +218,7 @@ bool indexer_await(int dir, const struct sealed_segment *s)
     return exists;
 }
 
-void indexer_offer(int dir, const struct sealed_segment *s, const void *image, uint64_t bytes)
+void indexer_offer(int dir, const struct sealed_segment *s, const struct index *x)
 {
     char name[SEALED_NAME_BYTES];
     struct pack_range range;
@@ -224,7 +230,7 @@ void indexer_offer(int dir, const struct sealed_segment *s, const void *image, u
         return;
     sealed_index_name(s->epoch, s->first, name);
     if (!file_exists(dir, name))
-        (void)index_write(dir, s, image, bytes);
+        (void)index_write(dir, s, x);
     pthread_mutex_unlock(&writing);
 }
 
@@ -264,13 +270,7 @@ static void free_build(struct indexer *x)
 /* Saves an index that was made elsewhere, and is in memory. */
 static int save_image(struct indexer *x, struct seen *s, const struct index *index)
 {
-    const size_t bytes = index->header.pages * (size_t)INDEX_PAGE_BYTES;
-    int e;
-
-    pthread_mutex_lock(&writing);
-    e = index_write(x->dir, &s->segment, index->image, bytes);
-    pthread_mutex_unlock(&writing);
-    return note_index(x, s, index->header.risk_origin, e);
+    return note_index(x, s, index->header.risk_origin, write_index(x->dir, s, index));
 }
 
 /* Saves the borrowed index of s. It is ignored if it is from before a truncation, or if its scores
@@ -340,7 +340,7 @@ static int make_draft(struct indexer *x, struct backlog *b, struct seen *s)
     int e;
 
     d->of = s;
-    d->failed = index_make(x->dir, &s->segment, &x->maker, &d->image, &d->bytes);
+    d->failed = index_make(x->dir, &s->segment, &x->maker, &d->index);
     d->origin = d->failed == 0 ? risk_origin(x->maker.risk) : 0;
     if ((e = take_draft(x, b)) < 0)
         return e;
@@ -591,8 +591,8 @@ static int make_missing(struct indexer *x)
     }
     assert(e < 0 || b.queue.tasks == 0);
     pool_cancel(&b.queue);
-    free(b.slot[0].image);
-    free(b.slot[1].image);
+    index_close(b.slot[0].index);
+    index_close(b.slot[1].index);
     return e ?: worked;
 }
 

@@ -18,6 +18,7 @@
 #include <stdint.h>
 
 struct cluster;
+struct index;
 struct indexer;
 
 /* dir: the log's. cluster may be NULL. Returns 0 or a negative errno. */
@@ -46,6 +47,6 @@ struct sealed_segment;
 bool indexer_await(int dir, const struct sealed_segment *s);
 /* Saves an index that another job had to make, if this process has an indexer. That spares the
  * indexer its work, and the job's next segment the replay of all scores since the last index. */
-void indexer_offer(int dir, const struct sealed_segment *s, const void *image, uint64_t bytes);
+void indexer_offer(int dir, const struct sealed_segment *s, const struct index *x);
 
 #endif

@@ -61,8 +61,7 @@ int index_gather_begin(int dir, const struct sealed_walk *w, struct risk **risk,
 }
 
 int index_gather_end(int dir, const struct sealed_segment *s, const struct sealed_walk *w,
-                     struct risk *risk, struct index_build *build, void **ret_image,
-                     size_t *ret_bytes)
+                     struct risk *risk, struct index_build *build, struct index **ret)
 {
     uint8_t digest[SHA256_BYTES];
     int e = sealed_digest(dir, s, digest);
@@ -72,7 +71,7 @@ int index_gather_end(int dir, const struct sealed_segment *s, const struct seale
     if (e == 0 && memcmp(digest, w->digest, SHA256_BYTES) != 0)
         e = -EILSEQ;
     e = e ?: add_state(build, risk, digest);
-    return e ?: index_build_write(build, s->first, digest, ret_image, ret_bytes);
+    return e ?: index_build_write(build, s->first, digest, ret);
 }
 
 void index_maker_rest(struct index_maker *m)
@@ -83,8 +82,7 @@ void index_maker_rest(struct index_maker *m)
     m->risk = NULL;
 }
 
-int index_make(int dir, const struct sealed_segment *s, struct index_maker *m, void **ret_image,
-               size_t *ret_bytes)
+int index_make(int dir, const struct sealed_segment *s, struct index_maker *m, struct index **ret)
 {
     struct index_maker once = { 0 };
     struct sealed_walk w;
@@ -94,7 +92,7 @@ int index_make(int dir, const struct sealed_segment *s, struct index_maker *m, v
     e = e ?: index_build_begin(&m->build, s->epoch, s->first);
     e = e ?: index_gather_begin(dir, &w, &m->risk, m->stop);
     e = e ?: add_records(m->build, &w, m->risk, m->stop);
-    e = e ?: index_gather_end(dir, s, &w, m->risk, m->build, ret_image, ret_bytes);
+    e = e ?: index_gather_end(dir, s, &w, m->risk, m->build, ret);
     if (e < 0) {
         risk_close(m->risk);
         m->risk = NULL;
@@ -132,7 +130,7 @@ static int add_scored_records(struct index_build *b, struct sealed_walk *w, cons
 }
 
 int index_make_keeping_scores(int dir, const struct sealed_segment *s, const struct index *old,
-                              void **ret_image, size_t *ret_bytes)
+                              struct index **ret)
 {
     struct index_build *b = NULL;
     struct sealed_walk w;
@@ -146,7 +144,7 @@ int index_make_keeping_scores(int dir, const struct sealed_segment *s, const str
     if (e == 0 && (e = index_get_state(old, &state, &state_bytes)) == -ENOENT)
         e = 0;
     e = e ?: index_build_state(b, old->header.risk_origin, state, state_bytes)
-                 ?: index_build_write(b, s->first, w.digest, ret_image, ret_bytes);
+                 ?: index_build_write(b, s->first, w.digest, ret);
     free(state);
     index_build_close(b);
     sealed_walk_close(&w);
@@ -169,29 +167,22 @@ static void take_owner(int dir, const struct sealed_segment *s, int file)
 
 static bool is_removed(int dir, const struct sealed_segment *s)
 {
-    struct sealed_file segment;
-    int e = sealed_open(&segment, dir, s);
-
-    sealed_close(&segment);
-    return e == -ENOENT;
+    return sealed_bytes(dir, s) == -ENOENT;
 }
 
 /* The last room on a disk is needed for the segment's pack, which frees much more. */
 static bool leaves_room(int dir, const struct sealed_segment *s, size_t bytes)
 {
-    struct sealed_file segment;
+    const int64_t segment_bytes = sealed_bytes(dir, s);
     struct statvfs v;
-    bool leaves = true;
 
-    if (sealed_open(&segment, dir, s) == 0 && fstatvfs(dir, &v) == 0)
-        leaves = (uint64_t)v.f_bavail * v.f_frsize >= bytes + segment.bytes / 2;
-    sealed_close(&segment);
-    return leaves;
+    return segment_bytes < 0 || fstatvfs(dir, &v) < 0 ||
+           (uint64_t)v.f_bavail * v.f_frsize >= bytes + (uint64_t)segment_bytes / 2;
 }
 
-int index_write(int dir, const struct sealed_segment *s, const void *image, size_t bytes)
+int index_write(int dir, const struct sealed_segment *s, const struct index *x)
 {
-    const struct index_header *header = image;
+    const size_t bytes = index_bytes(x);
     struct file_pace pace = { 0 };
     char name[SEALED_NAME_BYTES], temporary[SEALED_NAME_BYTES + 8];
     int e, file;
@@ -200,9 +191,9 @@ int index_write(int dir, const struct sealed_segment *s, const void *image, size
     snprintf(temporary, sizeof temporary, "%s.tmp", name);
     file = leaves_room(dir, s, bytes) ? file_create(dir, temporary) : -ENOSPC;
     e = file < 0 ? file : file_allocate(file, bytes);
-    e = e ?: file_write_paced(&pace, file, image, bytes, 0);
-    if (e == 0 && header->events > 0 && !index_has_stripes(header))
-        e = index_append_stripes(dir, s, *header, file, &pace);
+    e = e ?: file_write_paced(&pace, file, x->image, bytes, 0);
+    if (e == 0 && x->header.events > 0 && !index_has_stripes(&x->header))
+        e = index_append_stripes(dir, s, x->header, file, &pace);
     if (e == 0)
         e = file_sync(file);
     if (file >= 0) {
@@ -220,11 +211,10 @@ int index_write(int dir, const struct sealed_segment *s, const void *image, size
 
 int index_save(int dir, const struct sealed_segment *s, struct index_maker *m)
 {
-    void *image = NULL;
-    size_t bytes = 0;
-    const int e = index_make(dir, s, m, &image, &bytes) ?: index_write(dir, s, image, bytes);
+    struct index *x = NULL;
+    const int e = index_make(dir, s, m, &x) ?: index_write(dir, s, x);
 
-    free(image);
+    index_close(x);
     return e;
 }
 
@@ -249,15 +239,15 @@ int index_open_valid(struct index **ret, int dir, const struct sealed_segment *s
 }
 
 /* Are these the bytes of the open file, apart from its stripes? */
-static int compare(const struct index *x, const uint8_t *image, size_t bytes)
+static int compare(const struct index *x, const struct index *made)
 {
     const struct index_header header = index_without_stripes(x->header);
     struct index_page page;
-    int e = memcmp(&header, image, sizeof header) == 0 ? 0 : -EILSEQ;
+    int e = memcmp(&header, &made->header, sizeof header) == 0 ? 0 : -EILSEQ;
 
-    for (size_t at = sizeof page; e == 0 && at < bytes; at += sizeof page) {
-        e = file_read(x->file, &page, sizeof page, at);
-        if (e == 0 && memcmp(&page, image + at, sizeof page) != 0)
+    for (uint32_t at = 1; e == 0 && at < made->header.pages; at++) {
+        e = file_read(x->file, &page, sizeof page, at * sizeof page);
+        if (e == 0 && memcmp(&page, made->image + at, sizeof page) != 0)
             e = -EILSEQ;
     }
     return e == -EIO ? -EILSEQ : e;
@@ -275,18 +265,14 @@ static bool log_begins_late(int dir)
 int index_verify(int dir, const struct sealed_segment *s, struct index_maker *m)
 {
     struct index_maker once = { 0 };
-    void *image = NULL;
-    struct index *x;
-    size_t bytes;
+    struct index *x, *made = NULL;
     int e = index_open_valid(&x, dir, s);
 
     if (e < 0)
         return e;
     m = m ?: &once;
-    e = index_make(dir, s, m, &image, &bytes);
-    if (e == 0)
-        e = compare(x, image, bytes);
-    if (e == -EILSEQ && image != NULL &&
+    e = index_make(dir, s, m, &made) ?: compare(x, made);
+    if (e == -EILSEQ && made != NULL &&
         (x->header.version < INDEX_VERSION || x->header.risk_origin != 1 || log_begins_late(dir) ||
          (m->risk != NULL && risk_differs_from_earlier(m->risk))))
         e = 0;
@@ -294,7 +280,7 @@ int index_verify(int dir, const struct sealed_segment *s, struct index_maker *m)
     if (e == 0 && index_has_stripes(&x->header))
         e = index_verify_stripes(dir, s, x);
     index_maker_rest(&once);
-    free(image);
+    index_close(made);
     index_close(x);
     return e;
 }

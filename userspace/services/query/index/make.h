@@ -26,20 +26,19 @@ struct index_maker {
 
 void index_maker_rest(struct index_maker *m); /* frees both */
 
-/* Makes the index as its file holds it, to be freed. dir: the log's, open. */
-int index_make(int dir, const struct sealed_segment *s, struct index_maker *m, void **ret_image,
-               size_t *ret_bytes);
+/* Makes the index in memory, as its file holds it. dir: the log's, open. */
+int index_make(int dir, const struct sealed_segment *s, struct index_maker *m, struct index **ret);
 
 /* The same, but it keeps the risk scores of `old`, an earlier index of the segment, with their
  * origin and state. */
 int index_make_keeping_scores(int dir, const struct sealed_segment *s, const struct index *old,
-                              void **ret_image, size_t *ret_bytes);
+                              struct index **ret);
 
 /* Makes the file, and replaces an old one. */
 int index_save(int dir, const struct sealed_segment *s, struct index_maker *m);
 
-/* Its second half: writes an index from index_make(), and the stripes unless the image has them. */
-int index_write(int dir, const struct sealed_segment *s, const void *image, size_t bytes);
+/* Its second half: writes an index from index_make(), and the stripes unless it has them. */
+int index_write(int dir, const struct sealed_segment *s, const struct index *x);
 
 /* For a caller that builds an index while the segment is open. The first one brings *risk to the
  * walk's place. The second one writes the index, once the walk has ended and the segment is sealed.
@@ -47,8 +46,7 @@ int index_write(int dir, const struct sealed_segment *s, const void *image, size
 int index_gather_begin(int dir, const struct sealed_walk *w, struct risk **risk,
                        const _Atomic bool *stop);
 int index_gather_end(int dir, const struct sealed_segment *s, const struct sealed_walk *w,
-                     struct risk *risk, struct index_build *build, void **ret_image,
-                     size_t *ret_bytes);
+                     struct risk *risk, struct index_build *build, struct index **ret);
 
 /* Opens the file if it fits the segment as it is now. Returns 0, -ENOENT, -EILSEQ (damaged, of an
  * unknown version, or of another log), or the system's error. */

@@ -299,16 +299,6 @@ static int from_log(struct reader *r, struct sealed_segment s, bool tail, uint64
 
 /* --- readers ---------------------------------------------------------------------------------- */
 
-/* The number of the list's segments that end in front of the record. */
-static size_t segments_before(const struct sealed_list *list, uint64_t index)
-{
-    size_t i = list->n;
-
-    while (i > 0 && list->at[i - 1].next > index)
-        i--;
-    return i;
-}
-
 static int on_take(struct risk_lookup *lookup, const struct log_record *record, const void *payload,
                    uint8_t *scores)
 {
@@ -333,7 +323,7 @@ static int on_take(struct risk_lookup *lookup, const struct log_record *record, 
         sealed_list_fini(&list);
         return e;
     }
-    i = segments_before(&list, record->index);
+    i = sealed_list_before(&list, record->index);
     s = i < list.n ? &list.at[i] : &list.tail;
     if (s->first == 0 || s->first > record->index)
         e = -ENOENT;
@@ -427,7 +417,7 @@ static int check_indexes(int dir, uint64_t index)
 
     if (e < 0)
         return e;
-    for (size_t i = segments_before(&list, index); i > 0 && !has_scores(&list.at[i - 1]); i--)
+    for (size_t i = sealed_list_before(&list, index); i > 0 && !has_scores(&list.at[i - 1]); i--)
         without++;
     sealed_list_fini(&list);
     if (without > 0)

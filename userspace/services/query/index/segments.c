@@ -20,20 +20,15 @@ void segments_close(struct segments *s) { sealed_list_fini(&s->list); }
 
 static int read_bytes(int dir, const struct sealed_segment *s, uint64_t *ret)
 {
-    struct sealed_file file;
-    int e;
+    const int64_t bytes = s->tier == SEALED_PLAIN  ? sealed_bytes(dir, s)
+                          : s->tier == SEALED_COLD ? 0
+                                                   : s->stored;
 
-    *ret = s->tier == SEALED_COLD ? 0 : s->stored;
-    if (s->tier != SEALED_PLAIN)
-        return 0;
-    e = sealed_open(&file, dir, s);
-    if (e == 0)
-        *ret = file.bytes;
-    sealed_close(&file);
-    return e;
+    *ret = bytes > 0 ? (uint64_t)bytes : 0;
+    return bytes < 0 ? (int)bytes : 0;
 }
 
-static uint64_t index_bytes(int dir, const struct sealed_segment *s)
+static uint64_t index_disk_bytes(int dir, const struct sealed_segment *s)
 {
     char name[SEALED_NAME_BYTES];
     struct stat st;
@@ -47,7 +42,7 @@ uint64_t segments_index_bytes(const struct segments *s)
     uint64_t sum = 0;
 
     for (size_t i = 0; i < s->list.n; i++)
-        sum += index_bytes(s->dir, &s->list.at[i]);
+        sum += index_disk_bytes(s->dir, &s->list.at[i]);
     return sum;
 }
 
@@ -127,7 +122,7 @@ int segments_get(void *arg, size_t i, struct plan_segment *ret)
             .first = at->first, .next = at->next, .bytes = ret->bytes, .unknown = true
         };
     ret->is_away = at->tier == SEALED_AWAY;
-    ret->index_bytes = index_bytes(s->dir, at);
+    ret->index_bytes = index_disk_bytes(s->dir, at);
     return 1;
 }
 

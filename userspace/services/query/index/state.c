@@ -163,13 +163,11 @@ static int find_in(struct risk **ret, int dir, struct sealed_list *list, uint64_
                    size_t *ret_before)
 {
     struct journal journal;
-    size_t i = list->n;
+    size_t i = sealed_list_before(list, index);
     int e = list->tail.first != 0 ? journal_open(&journal, dir) : -ENOENT;
 
     if (e < 0)
         return e;
-    while (i > 0 && list->at[i - 1].next > index)
-        i--;
     for (;; i--) {
         e = load_journal(ret, &journal, dir, list, i);
         if (is_absent(e) && i > 0) {

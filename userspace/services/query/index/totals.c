@@ -300,12 +300,9 @@ int totals_take(struct index **ret, void *data, size_t bytes)
     return 0;
 }
 
-int totals_get_kind(const struct index *x, uint32_t number, struct index_kind *ret)
+const struct index_kind *totals_kinds(const struct index *x)
 {
-    if (number >= x->header.kinds)
-        return -EILSEQ;
-    memcpy(ret, (const uint8_t *)x->totals + groups_at(number), sizeof *ret);
-    return ret->source_bytes <= sizeof ret->source ? 0 : -EILSEQ;
+    return (const struct index_kind *)(header_of(x) + 1);
 }
 
 /* Reads the row's name, and leaves b with the rest of the row. */

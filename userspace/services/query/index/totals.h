@@ -43,7 +43,7 @@ int totals_encode(const struct index *x, void **ret, size_t *ret_bytes);
 /* Opens them as a summary, which owns the data from then on, also on failure. */
 int totals_take(struct index **ret, void *data, size_t bytes);
 
-int totals_get_kind(const struct index *x, uint32_t number, struct index_kind *ret);
+const struct index_kind *totals_kinds(const struct index *x);
 /* Only the name and the events. */
 int totals_get_symbol(const struct index *x, uint32_t number, struct index_symbol *ret);
 int totals_list_open(struct index_list *l, uint32_t symbol);

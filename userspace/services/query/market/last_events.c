@@ -88,6 +88,14 @@ static uint8_t type_of(const struct last_events *t, enum last_kind kind)
     return t->own_type ?: sluice_v1_EventType_TRADE;
 }
 
+/* LAST_KINDS: the table has no events of this type. */
+static enum last_kind kind_of(const struct last_events *t, uint8_t type)
+{
+    return type == type_of(t, LAST_TRADE)   ? LAST_TRADE
+           : type == type_of(t, LAST_QUOTE) ? LAST_QUOTE
+                                            : LAST_KINDS;
+}
+
 bool last_events_are_asked(const struct last_events *t, const struct query *q, enum last_kind kind)
 {
     return q->types == 0 || memchr(q->type, type_of(t, kind), q->types) != NULL;
@@ -281,7 +289,7 @@ int last_events_follow(struct last_events *t, const struct last_events *guide,
 /* --- the goals in a part ---------------------------------------------------------------------- */
 
 struct goal {
-    uint32_t row, number;
+    uint32_t number;
     enum last_kind kind;
     uint64_t from_ns, to_ns; /* where the segment has such events */
 };
@@ -289,17 +297,16 @@ struct goal {
 struct goals {
     struct goal *at;
     size_t n, room;
-    uint8_t *kind_of; /* for each kind of the index; LAST_KINDS: it is not wanted */
-    bool has[LAST_KINDS];
+    bool has[LAST_KINDS]; /* the segment has wanted events of that kind */
 };
 
 struct search {
-    struct run run;
+    struct run *run;
     struct query query; /* the run's */
     struct last_events *table;
     struct watch_list watch;
-    struct index_cache symbols;
-    struct index_list counts;
+    const struct opened *segment;
+    struct goals goals;     /* in that segment */
     uint32_t open;          /* the number of the last symbol that had an open goal */
     uint64_t met_before_ns; /* covered parts that end earlier have nothing for any */
 };
@@ -319,115 +326,66 @@ static bool is_open_in(const struct last_symbol *s, enum last_kind k, const stru
     return s->is_open[k] && MAX(s->first_ns, s->last[k].copy.out.time_ns) <= part->time_max;
 }
 
-static int add_goals(struct search *s, const struct opened *o, uint32_t row, uint32_t number,
-                     struct goals *goals)
+/* Finds the goal's minutes in the segment's counts, and adds it if it has any that may help. */
+static int add_goal(struct search *s, uint32_t row, struct goal g)
 {
-    struct last_symbol *symbol = &s->table->symbol[number];
-    const bool only_open = s->table->has_open && is_covered(s, o->part);
+    const struct opened *o = s->segment;
+    struct opened_counts c;
 
-    if (s->table->remembers)
-        symbol->first_ns = MIN(symbol->first_ns, o->part->time_min);
-    for (unsigned k = 0; k < LAST_KINDS; k++) {
-        const struct goal g = { row, number, k, UINT64_MAX, 0 };
+    opened_counts_open(&c, o, row, 0, s->query.to_ns);
+    while (opened_counts_next(&c)) {
+        const uint64_t from_ns = c.at.minute * INDEX_MINUTE_NS;
 
-        if (!goals->has[k] || time_of(s, &g) > o->part->time_max ||
-            (only_open && !is_open_in(symbol, k, o->part)))
+        if (kind_of(s->table, o->kind[c.at.kind].type) != g.kind)
             continue;
-        if (!ALLOC_GROW(goals->at, goals->room, goals->n + 1))
-            return -ENOMEM;
-        goals->at[goals->n++] = g;
+        g.from_ns = MIN(g.from_ns, from_ns);
+        g.to_ns = from_ns + MIN(INDEX_MINUTE_NS, UINT64_MAX - from_ns);
     }
+    if (c.error < 0 || !part_overlaps(o->part, MAX(time_of(s, &g), g.from_ns), g.to_ns))
+        return c.error;
+    if (!ALLOC_GROW(s->goals.at, s->goals.room, s->goals.n + 1))
+        return -ENOMEM;
+    s->goals.at[s->goals.n++] = g;
     return 0;
 }
 
-static int read_kinds(const struct last_events *t, const struct opened *o, struct goals *goals)
+static int add_goals(void *search, uint32_t row, const struct index_symbol *name)
 {
-    struct index_kind kind;
+    struct search *s = search;
+    const struct part *part = s->segment->part;
+    const bool only_open = s->table->has_open && is_covered(s, part);
+    const int64_t number = last_events_number(s->table, name->name, name->name_bytes);
     int e = 0;
 
-    goals->kind_of = malloc(o->index->header.kinds + 1);
-    if (goals->kind_of == NULL)
-        return -ENOMEM;
-    for (uint32_t i = 0; i < o->index->header.kinds; i++) {
-        goals->kind_of[i] = LAST_KINDS;
-        if (!opened_wants(o, i))
-            continue;
-        e = index_get_kind(o->index, i, &kind);
-        if (e < 0)
-            break;
-        if (kind.type == type_of(t, LAST_TRADE) || kind.type == type_of(t, LAST_QUOTE)) {
-            goals->kind_of[i] = kind.type == type_of(t, LAST_TRADE) ? LAST_TRADE : LAST_QUOTE;
-            goals->has[goals->kind_of[i]] = true;
-        }
-    }
-    return e;
-}
+    if (number < 0)
+        return (int)number;
+    struct last_symbol *symbol = &s->table->symbol[number];
 
-struct finding {
-    struct search *search;
-    const struct opened *opened;
-    struct goals *goals;
-};
+    if (s->table->remembers)
+        symbol->first_ns = MIN(symbol->first_ns, part->time_min);
+    for (unsigned k = 0; e == 0 && k < LAST_KINDS; k++) {
+        const struct goal g = { (uint32_t)number, k, UINT64_MAX, 0 };
 
-static int add_rows(void *finding, uint32_t named)
-{
-    const struct finding *f = finding;
-    const struct index *x = f->opened->index;
-    int e = 0;
-
-    for (uint32_t row = named ?: 1; e == 0 && row <= (named ?: x->header.symbols); row++) {
-        struct index_symbol symbol;
-
-        if ((e = index_get_symbol_next(x, &f->search->symbols, row, &symbol)) < 0)
-            break;
-        const int64_t number = last_events_number(f->search->table, symbol.name, symbol.name_bytes);
-
-        e = number < 0 ? (int)number
-                       : add_goals(f->search, f->opened, row, (uint32_t)number, f->goals);
+        if (s->goals.has[k] && time_of(s, &g) <= part->time_max &&
+            (!only_open || is_open_in(symbol, k, part)))
+            e = add_goal(s, row, g);
     }
     return e;
 }
 
 /* The goals of a symbol stand together. Those of many symbols are sorted like a watch list. */
-static int find_goals(struct search *s, const struct opened *o, struct goals *goals)
+static int find_goals(struct search *s, const struct opened *o)
 {
-    const int e = read_kinds(s->table, o, goals);
+    struct goals *goals = &s->goals;
 
-    static_assert(INDEX_ALL == 0, "add_rows() tests for it");
-    s->symbols.number = 0;
-    if (e < 0 || (!goals->has[LAST_TRADE] && !goals->has[LAST_QUOTE]))
-        return e;
-    return query_rows(&s->query, o->index, add_rows, &(struct finding){ s, o, goals });
-}
-
-/* Finds the minutes of each goal in the part's counts, and drops the goals that have none. */
-static int narrow_goals(struct search *s, const struct opened *o, struct goals *goals)
-{
-    const struct query *q = s->run.query;
-    size_t kept = 0;
-    int e = 0;
-
-    for (size_t i = 0; e == 0 && i < goals->n; i++) {
-        struct goal g = goals->at[i];
-        struct index_count count;
-
-        e = index_counts_open(&s->counts, o->index, g.row);
-        while (e == 0 && (e = index_counts_next(&s->counts, &count)) == 1) {
-            const uint64_t from_ns = count.minute * INDEX_MINUTE_NS;
-
-            e = 0;
-            if (from_ns >= q->to_ns)
-                break;
-            if (goals->kind_of[count.kind] != g.kind)
-                continue;
-            g.from_ns = from_ns < g.from_ns ? from_ns : g.from_ns;
-            g.to_ns = from_ns + INDEX_MINUTE_NS > from_ns ? from_ns + INDEX_MINUTE_NS : UINT64_MAX;
-        }
-        if (part_overlaps(o->part, MAX(time_of(s, &g), g.from_ns), g.to_ns))
-            goals->at[kept++] = g;
-    }
-    goals->n = kept;
-    return e;
+    *goals = (struct goals){ .at = goals->at, .room = goals->room };
+    s->segment = o;
+    for (uint32_t i = 0; i < o->index->header.kinds; i++)
+        if (opened_wants(o, i) && kind_of(s->table, o->kind[i].type) != LAST_KINDS)
+            goals->has[kind_of(s->table, o->kind[i].type)] = true;
+    if (!goals->has[LAST_TRADE] && !goals->has[LAST_QUOTE])
+        return 0;
+    return opened_error(o, s->run, query_symbol_rows(&s->query, o->index, add_goals, s));
 }
 
 /* --- the stripes of a segment ----------------------------------------------------------------- */
@@ -464,9 +422,7 @@ static int offer_rows(void *search, struct scan *scan)
     for (uint32_t i = scan->rows; e == 0 && i-- > 0;) {
         const struct scan_row *row = &scan->row[i];
         const struct stripe_symbol *name = &scan->stripe->symbol[row->symbol];
-        const enum last_kind kind = scan->stripe->chunk[row->chunk].type == type_of(t, LAST_QUOTE)
-                                        ? LAST_QUOTE
-                                        : LAST_TRADE;
+        const enum last_kind kind = kind_of(t, scan->stripe->chunk[row->chunk].type);
 
         if (i + 1 == scan->rows || row[1].symbol != row->symbol)
             number = last_events_number(t, name->text, MIN(name->bytes, INDEX_SYMBOL_BYTES));
@@ -529,7 +485,7 @@ static int scan_stripes(struct search *s, const struct part_list *list, const st
         if (last_events_are_asked(s->table, &s->query, kind))
             q.type[q.types++] = type_of(s->table, kind);
     if (goals == NULL || narrow_query(s, goals, list, &q))
-        e = scans_visit(&s->run, list,
+        e = scans_visit(s->run, list,
                         &(struct scan_wish){ .query = &q,
                                              .from_ns = q.from_ns,
                                              .to_ns = q.to_ns,
@@ -542,13 +498,6 @@ static int scan_stripes(struct search *s, const struct part_list *list, const st
     return e;
 }
 
-static int newest_first(const void *a, const void *b)
-{
-    const struct part *x = *(struct part *const *)a, *y = *(struct part *const *)b;
-
-    return (x->time_max < y->time_max) - (x->time_max > y->time_max);
-}
-
 /* The first stripe meets most goals. Later ones come in growing groups, which the pool shares. */
 static int search_stripes(struct search *s, struct part *part, const struct goals *goals)
 {
@@ -557,17 +506,17 @@ static int search_stripes(struct search *s, struct part *part, const struct goal
     struct part_list list = { 0 };
     size_t n = 0;
     int e = goals == NULL || ALLOC_GROW(s->watch.at, s->watch.room, goals->n)
-                ? stripes_list(&s->run, part, &list)
+                ? stripes_list(s->run, part, &list)
                 : -ENOMEM;
 
     for (size_t i = 0; i < list.n; i++) {
-        if (run_wants(&s->run, list.at[i]) && list.at[i]->next > first)
+        if (run_wants(s->run, list.at[i]) && list.at[i]->next > first)
             list.at[n++] = list.at[i];
         else
             parts_put_one(list.at[i]);
     }
-    if ((list.n = n) > 1)
-        qsort(list.at, n, sizeof(struct part *), newest_first);
+    list.n = n;
+    parts_sort_latest_first(&list);
     for (size_t i = 0; e == 0 && i < n; i = 2 * i + 1)
         e = scan_stripes(s, &(struct part_list){ .at = list.at + i, .n = MIN(i + 1, n - i) }, goals,
                          first);
@@ -582,24 +531,19 @@ static int search_list(struct search *s, const struct part_list *list);
 static int search_part(struct search *s, struct part *part)
 {
     struct part_list segments = { 0 };
-    struct goals goals = { 0 };
     struct opened o;
     int e;
 
     if (part->form == PART_SEGMENTS) {
-        e = run_list_segments(&s->run, part, part->first, s->query.last, &segments)
+        e = run_list_segments(s->run, part, part->first, s->query.last, &segments)
                 ?: search_list(s, &segments);
         parts_put(&segments);
         return e;
     }
-    e = opened_init(&o, &s->run, part);
-    if (e == 0)
-        e = opened_error(&o, &s->run, find_goals(s, &o, &goals) ?: narrow_goals(s, &o, &goals));
+    e = opened_init(&o, s->run, part) ?: find_goals(s, &o);
     opened_fini(&o);
-    if (e == -ENODATA || (e == 0 && goals.n > 0))
-        e = search_stripes(s, part, e == 0 ? &goals : NULL);
-    free(goals.at);
-    free(goals.kind_of);
+    if (e == -ENODATA || (e == 0 && s->goals.n > 0))
+        e = search_stripes(s, part, e == 0 ? &s->goals : NULL);
     return e;
 }
 
@@ -621,7 +565,7 @@ static bool has_open_in(struct search *s, const struct part *part)
 static bool may_help(struct search *s, const struct part *part)
 {
     const struct last_events *t = s->table;
-    const struct query *q = s->run.query;
+    const struct query *q = s->run->query;
 
     if (is_covered(s, part))
         return has_open_in(s, part);
@@ -646,12 +590,12 @@ static int search_list(struct search *s, const struct part_list *list)
     if (order == NULL)
         return -ENOMEM;
     for (size_t i = 0; e == 0 && i < list->n; i++) {
-        if (!run_wants(&s->run, list->at[i]))
+        if (!run_wants(s->run, list->at[i]))
             e = note_covered(s, list->at[i]);
         else if (s->table->has_open || !is_covered(s, list->at[i]))
             order[n++] = list->at[i];
     }
-    qsort(order, n, sizeof(struct part *), newest_first);
+    parts_sort_latest_first(&(struct part_list){ .at = order, .n = n });
     for (size_t i = 0; e == 0 && i < n; i++) {
         e = may_help(s, order[i]) ? search_part(s, order[i]) : 0;
         e = e ?: note_covered(s, order[i]);
@@ -660,25 +604,21 @@ static int search_list(struct search *s, const struct part_list *list)
     return e;
 }
 
+static int search_all(void *search, struct run *r)
+{
+    ((struct search *)search)->run = r;
+    return search_list(search, &r->list);
+}
+
 int last_events_search(struct last_events *t, struct parts *p, const struct query *q,
                        struct query_result *ret)
 {
-    struct search *s = calloc(1, sizeof *s);
-    int e;
+    struct search s = { .query = *q, .table = t };
 
-    if (s == NULL)
-        return -ENOMEM;
     assert(t->own_type == 0 || (q->types == 1 && q->type[0] == t->own_type));
-    s->table = t;
-    s->query = *q;
-    do {
-        e = run_begin(&s->run, p, &s->query, ret);
-        if (e == 0)
-            e = search_list(s, &s->run.list);
-        run_end(&s->run);
-    } while (run_again(&s->run, &e));
-    e = run_result(&s->run, e);
-    watch_list_fini(&s->watch);
-    free(s);
-    return e;
+    const int e = run_query(p, &s.query, ret, search_all, &s);
+
+    watch_list_fini(&s.watch);
+    free(s.goals.at);
+    return MIN(e, 0);
 }

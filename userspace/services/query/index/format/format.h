@@ -175,9 +175,6 @@ static_assert(sizeof(struct index_symbol_row) == 64 && INDEX_SYMBOL_BYTES <= 28 
 #define INDEX_COUNT_BYTES_MAX 24u  /* three varints: 10, 5, 5 */
 #define INDEX_BAR_BYTES_MAX   160u /* four of 10 bytes, five of 19, one of 10 */
 
-/* The number of rows of this size in a page. */
-#define INDEX_ROWS(row) (INDEX_ROOM / (uint32_t)sizeof(row))
-
 /* The initial value of the pages' checksums, from the digest in the header. */
 static inline uint32_t index_seed(const uint8_t digest[SHA256_BYTES])
 {

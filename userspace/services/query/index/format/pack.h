@@ -35,8 +35,7 @@ static inline bool pack_take_wide(struct wire *w, unsigned __int128 *ret)
     return false;
 }
 
-/* Maps signed numbers near 0 to small ones; wire_unzigzag() reverses it. */
-static inline uint64_t pack_sign(int64_t v) { return (uint64_t)v << 1 ^ (v < 0 ? UINT64_MAX : 0); }
+/* Maps signed numbers near 0 to small ones, and back. */
 static inline unsigned __int128 pack_sign_wide(__int128 v)
 {
     return (unsigned __int128)v << 1 ^ (v < 0 ? ~(unsigned __int128)0 : 0);
