@@ -175,9 +175,7 @@ static uint64_t identity_of(const struct event_out *event)
 
 static int by_key(const void *a, const void *b)
 {
-    const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-
-    return (x > y) - (x < y);
+    return COMPARE(*(const uint64_t *)a, *(const uint64_t *)b);
 }
 
 static int take_later(void *arg, const struct event_out *event)

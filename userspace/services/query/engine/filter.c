@@ -15,6 +15,7 @@
 #include "proto/event.pb.h"
 #include "query/engine/symbols.h"
 #include "query/engine/visibility.h"
+#include "query/index/format/fields.h"
 #include "schema/schemas.h"
 
 void filter_init(struct filter *f, const struct query *q)
@@ -23,11 +24,6 @@ void filter_init(struct filter *f, const struct query *q)
     f->hashes = query_has_watch_list(q) ? 0 : q->symbols;
     for (unsigned i = 0; i < f->hashes; i++)
         f->symbol_hash[i] = hash_symbol(q->symbol[i].text, strlen(q->symbol[i].text));
-}
-
-static bool is_text(const uint8_t *data, uint32_t bytes, const char *text)
-{
-    return bytes == strlen(text) && (bytes == 0 || memcmp(data, text, bytes) == 0);
 }
 
 /* The descriptor alone excludes most events. Expiry and withdrawals are the follower's, which has
@@ -112,7 +108,7 @@ static bool wants_type(const struct matcher *m)
         return true;
     x = event_view_extra(m->view);
     for (unsigned i = 0; i < m->other_types; i++) {
-        if (is_text((const uint8_t *)x->type, x->type_bytes, m->other_type[i]))
+        if (fields_text_is(wire_init(x->type, x->type_bytes), m->other_type[i]))
             return true;
     }
     return false;

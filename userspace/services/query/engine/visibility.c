@@ -7,18 +7,14 @@
 #include <sys/param.h>
 
 #include "query/engine/symbols.h"
-
-static bool is_text(struct wire w, const char *text)
-{
-    return wire_left(&w) == strlen(text) && memcmp(w.at, text, wire_left(&w)) == 0;
-}
+#include "query/index/format/fields.h"
 
 static unsigned sees_kind(const struct query *q, const struct event_group *g)
 {
     bool has_source = q->sources == 0 || g->source.at == NULL;
 
     for (unsigned i = 0; !has_source && i < q->sources; i++)
-        has_source = is_text(g->source, q->source[i].text);
+        has_source = fields_text_is(g->source, q->source[i].text);
     if (!has_source || (q->types > 0 && memchr(q->type, g->type, q->types) == NULL) ||
         (q->amendments == AMENDMENTS_NONE && g->amends == AMENDS_ALWAYS) ||
         (q->amendments == AMENDMENTS_ONLY && g->amends == AMENDS_NEVER))
@@ -72,7 +68,7 @@ static unsigned sees_beside(const struct query *q, const struct event_group *g,
         !withdrawal_has_type(w, g->type) ||
         (g->source.at != NULL && !withdrawal_has_source(w, g->source.at, wire_left(&g->source))) ||
         (s->by_symbol &&
-         !(g->symbol.at != NULL ? is_text(g->symbol, s->symbol)
+         !(g->symbol.at != NULL ? fields_text_is(g->symbol, s->symbol)
                                 : query_wants_symbol(q, s->symbol, strlen(s->symbol)))))
         return SEES_ALL;
     return w->first <= g->first && w->last >= g->last && s->from_ns <= g->time_min &&

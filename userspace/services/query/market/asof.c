@@ -528,7 +528,7 @@ static int look_at_source(struct joining *j, struct name *source)
 
     set_source(&q, source);
     source->uses = SOURCE_HAS_NO_QUOTES;
-    return market_read(j->market, &q, true, 1, (struct query_place){ 0 }, note_found, source);
+    return market_read(j->market, &q, true, 1, note_found, source);
 }
 
 static int find_earlier(struct joining *j)

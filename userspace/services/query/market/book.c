@@ -18,13 +18,6 @@
 /* No collector keeps more levels within the range, so earlier snapshots are not tried for more. */
 #define KEPT_DEPTH_MAX (EVENT_LEVELS_MAX / 2)
 
-static const struct query_place from_the_start;
-
-static bool is_equal(struct wire a, struct wire b)
-{
-    return wire_left(&a) == wire_left(&b) && memcmp(a.at, b.at, wire_left(&a)) == 0;
-}
-
 /* --- which events ----------------------------------------------------------------------------- */
 
 int book_read(struct rebuilding *r, uint64_t from_ns, uint64_t to_ns, bool newest_first,
@@ -34,7 +27,7 @@ int book_read(struct rebuilding *r, uint64_t from_ns, uint64_t to_ns, bool newes
 
     q.from_ns = from_ns;
     q.to_ns = to_ns;
-    return market_read(r->market, &q, newest_first, 0, from_the_start, each, arg);
+    return market_read(r->market, &q, newest_first, 0, each, arg);
 }
 
 static int on_newest(void *arg, const struct event_out *event)
@@ -43,8 +36,7 @@ static int on_newest(void *arg, const struct event_out *event)
     const char *venue = r->market->request->book_venue;
     struct book_event e;
 
-    if (!book_event_read(&e, event) ||
-        (venue[0] != '\0' && !is_equal(e.venue, wire_init(venue, strlen(venue)))))
+    if (!book_event_read(&e, event) || (venue[0] != '\0' && !fields_text_is(e.venue, venue)))
         return 0;
     if (event_copy_set(&r->newest, event) < 0)
         return -ENOMEM;
@@ -58,8 +50,8 @@ bool book_belongs(struct rebuilding *r, const struct event_out *event, struct bo
 
     if (!book_event_read(ret, event))
         return false;
-    has_venue = is_equal(ret->venue, r->chosen.venue);
-    if (has_venue && (r->query.sources > 0 || is_equal(ret->source, r->chosen.source)))
+    has_venue = fields_texts_equal(ret->venue, r->chosen.venue);
+    if (has_venue && (r->query.sources > 0 || fields_texts_equal(ret->source, r->chosen.source)))
         return true;
     if (!r->state.facts.has_others && (has_venue || r->market->request->book_venue[0] == '\0')) {
         r->state.facts.has_others = true;
@@ -113,7 +105,7 @@ static int check_state(struct rebuilding *r, const struct book_mark *mark, bool 
     late.from_ns = f->from_ns - MIN(f->from_ns, SNAPSHOT_LAG_NS);
     late.to_ns = mark->to_ns;
     if (!is_wrong && mark->last < late.last)
-        e = market_read(r->market, &late, true, 1, from_the_start, on_late, &is_wrong);
+        e = market_read(r->market, &late, true, 1, on_late, &is_wrong);
     if (e == 0)
         book_memo_confirm(r->market->parts, mark, is_wrong ? 0 : MAX(mark->last, late.last));
     *ret_holds = !is_wrong;
@@ -196,14 +188,12 @@ static int on_overtaken(void *arg, const struct event_out *event)
 
 static int start_at_snapshot(struct rebuilding *r)
 {
-    struct query before = r->query;
+    const uint64_t from_ns = r->snapshot_ns - MIN(r->snapshot_ns, SNAPSHOT_LAG_NS);
     int e = 0;
 
-    before.from_ns = r->snapshot_ns - MIN(r->snapshot_ns, SNAPSHOT_LAG_NS);
-    before.to_ns = r->snapshot_ns;
     book_state_fini(&r->state);
     if (r->snapshot_sequence != 0) /* the state depends on the events that this looks at */
-        e = market_read(r->market, &before, true, 0, from_the_start, on_overtaken, r);
+        e = book_read(r, from_ns, r->snapshot_ns, true, on_overtaken, r);
     r->state.facts.has_others = false;
     r->query.from_ns = r->begin_ns;
     return e;
@@ -220,9 +210,7 @@ static int by_sequence(const void *a, const void *b)
 {
     const struct ordered *x = a, *y = b;
 
-    if (x->sequence != y->sequence)
-        return x->sequence < y->sequence ? -1 : 1;
-    return (x->number > y->number) - (x->number < y->number);
+    return COMPARE(x->sequence, y->sequence) ?: COMPARE(x->number, y->number);
 }
 
 int book_apply(void *rebuilding, const struct event_out *event)
@@ -275,22 +263,27 @@ void book_remember(struct rebuilding *r, uint64_t to_ns)
     r->work = 0;
 }
 
+int book_moment_end(struct rebuilding *r, uint64_t time_ns, book_each_fn *each, void *arg)
+{
+    if (r->moment.n == 0 || r->moment.event[0].out.time_ns == time_ns || time_ns <= r->snapshot_ns)
+        return 0;
+    const int e = book_moment_give(r, each, arg);
+
+    if (e >= 0)
+        book_remember(r, time_ns);
+    return MIN(e, 0);
+}
+
 static int on_change(void *arg, const struct event_out *event)
 {
     struct rebuilding *r = arg;
     struct book_event book;
 
     /* First, because the state before this time must not know of another source's event. */
-    if (r->moment.n > 0 && r->moment.event[0].out.time_ns != event->time_ns &&
-        event->time_ns > r->snapshot_ns) {
-        const int e = book_moment_give(r, book_apply, r);
+    const int e = book_moment_end(r, event->time_ns, book_apply, r);
 
-        if (e < 0)
-            return e;
-        book_remember(r, event->time_ns);
-    }
-    if (!book_belongs(r, event, &book))
-        return 0;
+    if (e < 0 || !book_belongs(r, event, &book))
+        return e;
     if (!r->is_provisional && book_event_is_provisional(&book)) {
         r->work = 0; /* no state is remembered for the time in which it counts */
         book_facts_note(&r->state.facts, event);
@@ -383,8 +376,7 @@ static int yielded_compare(struct rebuilding *r)
     struct rebuilding other = book_attempt_begin(r, NULL, 0);
     const int e = book_read(&other, y->time_ns, y->time_ns + 1, false, on_yielded, &other);
 
-    for (unsigned side = 0; side < BOOK_SIDES; side++)
-        y->differs |= !levels_are_equal(&r->state.side[side], &other.state.side[side]);
+    y->differs |= !book_states_are_equal(&r->state, &other.state);
     if (!y->differs)
         r->known_ns = MAX(r->known_ns, y->time_ns);
     book_attempt_end(r, &other, false);
@@ -443,13 +435,7 @@ static int on_later(void *arg, const struct event_out *event)
 /* The next change, perhaps from a second producer, may prove that the book lacks nothing. */
 static int check_next(struct rebuilding *r)
 {
-    struct query later = r->query;
-
-    if (later.to_ns == UINT64_MAX)
-        return 0;
-    later.from_ns = later.to_ns;
-    later.to_ns = UINT64_MAX;
-    return market_read(r->market, &later, false, 0, from_the_start, on_later, r);
+    return book_read(r, r->query.to_ns, UINT64_MAX, false, on_later, r);
 }
 
 /* Do the reports show that another collector has kept the book in order since its interruption? A
@@ -493,10 +479,7 @@ static int on_last(void *arg, const struct event_out *event)
 /* Sets whole_ns. A break in the numbers makes the book doubtful by itself. */
 static int check_numbers(struct rebuilding *r)
 {
-    struct query all = r->query;
-
-    all.from_ns = r->state.facts.from_ns;
-    return market_read(r->market, &all, true, 0, from_the_start, on_last, r) ?: check_next(r);
+    return book_read(r, r->state.facts.from_ns, r->query.to_ns, true, on_last, r) ?: check_next(r);
 }
 
 static int check_gaps(struct rebuilding *r, uint64_t began_ns)
@@ -559,7 +542,7 @@ static int rebuild(struct rebuilding *r)
     e = book_recall(r, r->mark.to_ns);
     facts = r->state.facts;
     if (e == 0)
-        e = market_read(m, &r->query, true, 0, from_the_start, on_earlier, r);
+        e = market_read(m, &r->query, true, 0, on_earlier, r);
     r->state.facts = facts; /* the states on the way must not know of later events */
     /* The event before a provisional snapshot may be in the remembered state. */
     if (r->is_provisional && r->link_ns < r->query.from_ns && facts.outdated != BOOK_INTERRUPTED &&
@@ -568,7 +551,7 @@ static int rebuild(struct rebuilding *r)
     if (e == 0 && r->snapshot_ns != 0)
         e = start_at_snapshot(r);
     if (e == 0)
-        e = market_read(m, &r->query, false, 0, from_the_start, on_change, r);
+        e = market_read(m, &r->query, false, 0, on_change, r);
     if (e == 0)
         e = book_moment_give(r, book_apply, r);
     if (e == 0)
@@ -586,7 +569,7 @@ int book_prepare(struct market *m)
                   .last = m->query->last },
     };
     const uint64_t began_ns = clock_unix_ns();
-    int e = market_read(m, &r.query, true, 0, from_the_start, on_newest, &r);
+    int e = market_read(m, &r.query, true, 0, on_newest, &r);
 
     if (e == 0 && r.newest.out.index != 0)
         e = rebuild(&r);

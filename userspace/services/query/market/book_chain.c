@@ -53,8 +53,6 @@ struct chain {
     struct prices applied;        /* of the last link and its branches; all for a snapshot */
 };
 
-static uint64_t place_of(const struct event_out *event) { return event->index << 16 | event->slot; }
-
 /* Returns a link with the name 0 for an event that is none. */
 static struct link link_of(const struct book_event *e, uint64_t time_ns)
 {
@@ -275,7 +273,7 @@ static int on_earlier(void *arg, const struct event_out *event)
         return 0;
     if (!ALLOC_GROW(c->step, c->steps_room, c->steps + 1))
         return -ENOMEM;
-    c->step[c->steps++] = (struct step){ l.time_ns, place_of(event) };
+    c->step[c->steps++] = (struct step){ l.time_ns, event_place(event) };
     c->wanted_ns = l.previous_ns;
     if (l.is_snapshot)
         c->state = CHAIN_ROOTED;
@@ -393,7 +391,7 @@ static int on_event(void *arg, const struct event_out *event)
         return result ?: 1;
     if (!book_belongs(r, event, &e) || book_event_is_provisional(&e))
         return 0;
-    if (c->steps == 0 || c->step[c->steps - 1].place != place_of(event))
+    if (c->steps == 0 || c->step[c->steps - 1].place != event_place(event))
         return book_moment_add(r, event);
     const struct link l = link_of(&e, event->time_ns);
 
@@ -468,17 +466,13 @@ static int rival_check(const struct rebuilding *r, struct chain *c, const struct
 {
     struct sequel sequel = { &c->book, .name_ns = last->name_ns };
     struct chain other = chain_begin(r);
-    int e = 0;
+    int e = book_read(&c->book, r->query.to_ns, UINT64_MAX, false, on_later, &sequel);
 
-    if (r->query.to_ns != UINT64_MAX)
-        e = book_read(&c->book, r->query.to_ns, UINT64_MAX, false, on_later, &sequel);
     if (e != 0 || sequel.is_found || is_fresh(r, last))
         return e;
     e = chain_apply(&other, rival);
-    for (unsigned side = 0; side < BOOK_SIDES; side++)
-        if (other.state != CHAIN_ROOTED ||
-            !levels_are_equal(&c->book.state.side[side], &other.book.state.side[side]))
-            c->state = CHAIN_BROKEN;
+    if (other.state != CHAIN_ROOTED || !book_states_are_equal(&c->book.state, &other.book.state))
+        c->state = CHAIN_BROKEN;
     book_attempt_end(&c->book, &other.book, false);
     return e;
 }

@@ -73,6 +73,12 @@ static void append(struct book_memo *m, struct kept_book *k)
         free_kept(take_out(m, 0));
 }
 
+static bool is_of_book(const struct kept_book *k, const struct book_mark *mark)
+{
+    return k->mark.history == mark->history &&
+           memcmp(k->mark.book, mark->book, sizeof mark->book) == 0;
+}
+
 /* The number of the latest state that the mark allows; m->n: there is none. */
 static size_t search(const struct book_memo *m, const struct book_mark *mark)
 {
@@ -81,10 +87,9 @@ static size_t search(const struct book_memo *m, const struct book_mark *mark)
     for (size_t i = 0; i < m->n; i++) {
         const struct kept_book *k = m->at[i];
 
-        if (k->mark.history == mark->history && k->mark.to_ns <= mark->to_ns &&
+        if (is_of_book(k, mark) && k->mark.to_ns <= mark->to_ns &&
             k->facts.index_max <= mark->last && k->mark.first <= mark->first &&
             k->mark.since_ns <= mark->since_ns && !is_lost(k) &&
-            memcmp(k->mark.book, mark->book, sizeof mark->book) == 0 &&
             (best == m->n || k->mark.to_ns > m->at[best]->mark.to_ns))
             best = i;
     }
@@ -97,12 +102,6 @@ static struct book_memo *lock_memo(struct parts_memo *memo)
     pthread_mutex_lock(&memo->lock);
     memo->free = free_memo;
     return memo->data = memo->data ?: calloc(1, sizeof(struct book_memo));
-}
-
-static bool is_of_book(const struct kept_book *k, const struct book_mark *mark)
-{
-    return k->mark.history == mark->history &&
-           memcmp(k->mark.book, mark->book, sizeof mark->book) == 0;
 }
 
 /* Of the book's states whose ages have the same logarithm to base 8, only the oldest stays. So a
@@ -193,8 +192,7 @@ void book_memo_confirm(struct parts *p, const struct book_mark *mark, uint64_t l
     for (size_t i = m != NULL ? m->n : 0; i-- > 0;) { /* parts_shed() may have freed it */
         struct book_mark *kept = &m->at[i]->mark;
 
-        if (kept->to_ns != mark->to_ns || kept->history != mark->history ||
-            memcmp(kept->book, mark->book, sizeof mark->book) != 0)
+        if (kept->to_ns != mark->to_ns || !is_of_book(m->at[i], mark))
             continue;
         if (last == 0)
             free_kept(take_out(m, i));

@@ -85,16 +85,9 @@ static int on_event(void *arg, const struct event_out *event)
     struct merging *m = arg;
     struct rebuilding *r = &m->book;
     struct book_event book;
+    const int e = book_moment_end(r, event->time_ns, event_merge, m);
 
-    if (r->moment.n > 0 && r->moment.event[0].out.time_ns != event->time_ns &&
-        event->time_ns > r->snapshot_ns) {
-        const int e = book_moment_give(r, event_merge, m);
-
-        if (e < 0)
-            return e;
-        book_remember(r, event->time_ns);
-    }
-    return book_belongs(r, event, &book) ? book_moment_add(r, event) : 0;
+    return e ?: book_belongs(r, event, &book) ? book_moment_add(r, event) : 0;
 }
 
 /* Leaves the state empty if there is no such snapshot. last_ns: the time of the last one. */

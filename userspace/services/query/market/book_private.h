@@ -62,6 +62,8 @@ int book_apply(void *rebuilding, const struct event_out *event);
 int book_moment_add(struct rebuilding *r, const struct event_out *event);
 /* Empties r->moment into `each`: by `sequence` if all have one, else in the order of the log. */
 int book_moment_give(struct rebuilding *r, book_each_fn *each, void *arg);
+/* Does that, and remembers the state, if an event of this time follows the moment. */
+int book_moment_end(struct rebuilding *r, uint64_t time_ns, book_each_fn *each, void *arg);
 /* Begins a further rebuilding of r's book, whose states are remembered under their own key. */
 struct rebuilding book_attempt_begin(const struct rebuilding *r, const void *key, size_t bytes);
 /* Frees the attempt. If it has succeeded, its state replaces r's. */

@@ -48,10 +48,8 @@ static int count(struct book_saver *s, struct query q)
 
     q.first = s->counted + 1;
     q.type[q.types++] = sluice_v1_EventType_ORDERBOOK;
-    if (s->symbols.n > SYMBOLS_MAX) {
+    if (s->symbols.n > SYMBOLS_MAX)
         names_fini(&s->symbols);
-        s->symbols = (struct names){ 0 };
-    }
     const int e =
         q.first <= q.last ? query_counts(s->parts, &q, GROUP_SYMBOL, &counts, &n, &result) : 0;
 

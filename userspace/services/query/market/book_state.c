@@ -72,8 +72,7 @@ bool book_event_read(struct book_event *ret, const struct event_out *event)
     return true;
 }
 
-/* Returns an empty text if there is no such attribute. */
-static struct wire attribute_text(struct wire event, const char *name)
+struct wire book_attribute(struct wire event, const char *name)
 {
     const uint8_t *data;
     uint32_t field, bytes;
@@ -85,7 +84,7 @@ static struct wire attribute_text(struct wire event, const char *name)
 
         while (wire_next_bytes(&entry, &field, &data, &bytes)) {
             if (field == sluice_v1_Event_AttributesEntry_key_tag)
-                is_named = bytes == strlen(name) && memcmp(data, name, bytes) == 0;
+                is_named = fields_text_is(wire_init(data, bytes), name);
             else
                 text = wire_init(data, bytes);
         }
@@ -98,7 +97,7 @@ static struct wire attribute_text(struct wire event, const char *name)
 /* Returns 0 if there is no such attribute, or it is no number. */
 static uint64_t attribute_number(struct wire event, const char *name)
 {
-    const struct wire text = attribute_text(event, name);
+    const struct wire text = book_attribute(event, name);
     uint64_t n;
 
     if (wire_left(&text) == 0)
@@ -109,7 +108,7 @@ static uint64_t attribute_number(struct wire event, const char *name)
 /* Reads the bound that a change states for a side, as a price such as -12.5. */
 static struct book_bound bound_read(const struct book_event *e, unsigned side)
 {
-    const struct wire text = attribute_text(e->whole, bound_names[side]);
+    const struct wire text = book_attribute(e->whole, bound_names[side]);
     const bool is_negative = wire_left(&text) > 0 && *text.at == '-';
     const char *at = (const char *)text.at + is_negative, *end = (const char *)text.end;
     const char *point = memchr(at, '.', (size_t)(end - at)) ?: end;

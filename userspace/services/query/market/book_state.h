@@ -37,6 +37,8 @@ bool book_event_next_level(const struct book_event *e, struct wire *rest, enum b
 #define BOOK_HIGHEST_ASK "highest_known_ask"
 #define BOOK_ODD_LEVEL   "odd_level" /* 1: it ends the range of the bids, 2: of the asks, 3: both */
 
+/* The value of an event's attribute. It is empty if there is none. */
+struct wire book_attribute(struct wire event, const char *name);
 bool book_event_is_range(const struct book_event *e);
 /* Is it an empty change by which its producer says that it has lost track of the book? */
 bool book_event_interrupts(const struct book_event *e);
@@ -110,6 +112,12 @@ size_t book_state_known_levels(const struct book_state *b, unsigned side);
  * depth 0 asks for all that the snapshot has had room for. */
 unsigned book_state_short_side(const struct book_state *b, uint32_t depth);
 void book_state_fini(struct book_state *b);
+
+static inline bool book_states_are_equal(const struct book_state *a, const struct book_state *b)
+{
+    return levels_are_equal(&a->side[BOOK_BIDS], &b->side[BOOK_BIDS]) &&
+           levels_are_equal(&a->side[BOOK_ASKS], &b->side[BOOK_ASKS]);
+}
 
 /* Applies a snapshot or a change. Returns the number of its levels, or a negative errno. */
 int book_state_apply(struct book_state *b, const struct event_out *event);

@@ -15,7 +15,7 @@
 #include "base/decimal.h"
 #include "base/format_rest.h"
 #include "base/protobuf/event_bounds.h"
-#include "base/protobuf/field_walk.h"
+#include "base/protobuf/wire_copy.h"
 #include "base/text.h"
 #include "proto/event.pb.h"
 
@@ -65,17 +65,9 @@ static void choose_scales(struct writing *w)
         w->is_rounded = true;
 }
 
-static uint8_t *put_bytes(uint8_t *to, unsigned field, const void *data, size_t bytes)
-{
-    if (bytes == 0)
-        return to;
-    *to++ = (uint8_t)(field << 3 | WIRE_LENGTH);
-    return mempcpy(wire_put_varint(to, bytes), data, bytes);
-}
-
 static uint8_t *put_text(uint8_t *to, unsigned field, struct wire text)
 {
-    return put_bytes(to, field, text.at, wire_left(&text));
+    return wire_copy_bytes(to, field, text.at, wire_left(&text));
 }
 
 /* NULL: the level does not fit. */
@@ -92,7 +84,7 @@ static uint8_t *put_level(uint8_t *to, unsigned field, const struct level *l,
                           price < 0 ? 2 * (uint64_t)-price - 1 : 2 * (uint64_t)price);
     end = wire_put_number(end, sluice_v1_Level_size_tag, (uint64_t)size);
     end = wire_put_number(end, sluice_v1_Level_orders_tag, l->orders);
-    return put_bytes(to, field, level, (size_t)(end - level));
+    return wire_copy_bytes(to, field, level, (size_t)(end - level));
 }
 
 static uint8_t *put_detail(struct writing *w, const struct book_facts *f,
@@ -121,9 +113,9 @@ __attribute__((format(printf, 3, 4))) static uint8_t *put_attribute(uint8_t *to,
     char value[VALUE_BYTES];
 
     FORMAT_REST(value, sizeof value, format);
-    end = put_bytes(entry, sluice_v1_Event_AttributesEntry_key_tag, key, strlen(key));
-    end = put_bytes(end, sluice_v1_Event_AttributesEntry_value_tag, value, strlen(value));
-    return put_bytes(to, sluice_v1_Event_attributes_tag, entry, (size_t)(end - entry));
+    end = wire_copy_bytes(entry, sluice_v1_Event_AttributesEntry_key_tag, key, strlen(key));
+    end = wire_copy_bytes(end, sluice_v1_Event_AttributesEntry_value_tag, value, strlen(value));
+    return wire_copy_bytes(to, sluice_v1_Event_attributes_tag, entry, (size_t)(end - entry));
 }
 
 static uint8_t *put_range_doubt(uint8_t *to, const struct writing *w, const struct book_bound *b)
@@ -217,7 +209,8 @@ static int write_event(struct event_list *list, struct writing *w, const struct 
     to = put_text(to, sluice_v1_Event_source_tag, names.source);
     to = wire_put_fixed64(to, sluice_v1_Event_timestamp_ns_tag, newest->time_ns);
     to = put_text(to, sluice_v1_Event_symbol_tag, names.symbol);
-    to = put_bytes(to, sluice_v1_Event_orderbook_tag, w->detail, (size_t)(detail_end - w->detail));
+    to = wire_copy_bytes(to, sluice_v1_Event_orderbook_tag, w->detail,
+                         (size_t)(detail_end - w->detail));
     out.event = w->event;
     out.event_bytes = (uint32_t)(put_attributes(to, w, f) - w->event);
     return event_list_add(list, &out);
@@ -225,19 +218,9 @@ static int write_event(struct event_list *list, struct writing *w, const struct 
 
 void book_read_doubt(const struct event_out *book, char *ret, size_t room)
 {
-    struct field_walk event, entry;
-    struct field f, key, value;
+    const struct wire doubt = book_attribute(wire_init(book->event, book->event_bytes), "doubtful");
 
-    ret[0] = '\0';
-    field_walk_init(&event, book->event, book->event_bytes);
-    while (field_walk_next(&event, &f) > 0) {
-        if (f.tag != sluice_v1_Event_attributes_tag)
-            continue;
-        field_walk_init(&entry, f.data, f.bytes);
-        if (field_walk_next(&entry, &key) > 0 && field_walk_next(&entry, &value) > 0 &&
-            key.bytes == strlen("doubtful") && memcmp(key.data, "doubtful", key.bytes) == 0)
-            snprintf(ret, room, "%.*s", (int)value.bytes, (const char *)value.data);
-    }
+    snprintf(ret, room, "%.*s", (int)wire_left(&doubt), (const char *)doubt.at);
 }
 
 int book_write(struct event_list *to, const struct book_state *state,

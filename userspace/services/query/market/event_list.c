@@ -122,8 +122,7 @@ static int offer_to_source(struct newest *l, const struct event_out *event, stru
     for (unsigned n = 0;; n++, l = l->rival) {
         index_fields_read(&kept, l->copy.out.event, l->copy.out.event_bytes);
         *ret = l;
-        if (f.source_bytes == kept.source_bytes &&
-            memcmp(f.source, kept.source, f.source_bytes) == 0) {
+        if (index_fields_share_source(&f, &kept)) {
             const uint64_t a = sequence_of(&f), b = sequence_of(&kept);
 
             return (a != b ? a > b : event_place(event) > event_place(&l->copy.out))

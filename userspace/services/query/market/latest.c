@@ -32,9 +32,8 @@ struct latest_memo {
 static int by_name(const void *a, const void *b)
 {
     const struct name *x = *(const struct name *const *)a, *y = *(const struct name *const *)b;
-    const int order = memcmp(x->text, y->text, sizeof x->text);
 
-    return order != 0 ? order : x->bytes - y->bytes;
+    return memcmp(x->text, y->text, sizeof x->text) ?: x->bytes - y->bytes;
 }
 
 static int list_last(struct market *m, const struct last_symbol *symbol, enum last_kind kind)

@@ -89,13 +89,12 @@ int market_account(struct market *m, const struct query_result *part, int e)
 }
 
 int market_read(struct market *m, const struct query *q, bool newest_first, uint64_t limit,
-                struct query_place after, int (*each)(void *arg, const struct event_out *event),
-                void *arg)
+                int (*each)(void *arg, const struct event_out *event), void *arg)
 {
     struct query_result part = { 0 };
-    const int e = q->from_ns < q->to_ns
-                      ? query_events(m->parts, q, newest_first, limit, after, each, arg, &part)
-                      : 0;
+    const int e = q->from_ns < q->to_ns ? query_events(m->parts, q, newest_first, limit,
+                                                       (struct query_place){ 0 }, each, arg, &part)
+                                        : 0;
 
     return market_account(m, &part, e);
 }

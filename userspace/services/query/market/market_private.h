@@ -45,7 +45,6 @@ int market_account(struct market *m, const struct query_result *part, int e);
 
 /* query_events(), within the limits of m's query. */
 int market_read(struct market *m, const struct query *q, bool newest_first, uint64_t limit,
-                struct query_place after, int (*each)(void *arg, const struct event_out *event),
-                void *arg);
+                int (*each)(void *arg, const struct event_out *event), void *arg);
 
 #endif

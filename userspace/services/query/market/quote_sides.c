@@ -70,14 +70,6 @@ static int add_joined(struct event_list *list, const struct event_out *quote,
     return e;
 }
 
-static bool have_one_currency(const struct index_fields *a, const struct index_fields *b)
-{
-    const struct wire x = event_currency(a), y = event_currency(b);
-
-    return wire_left(&x) == wire_left(&y) &&
-           (wire_left(&x) == 0 || memcmp(x.at, y.at, wire_left(&x)) == 0);
-}
-
 int quote_sides_join(struct event_list *to, const struct event_out *quote,
                      const struct event_out *other)
 {
@@ -87,7 +79,8 @@ int quote_sides_join(struct event_list *to, const struct event_out *quote,
         return event_list_add(to, quote);
     index_fields_read(&f, other->event, other->event_bytes);
     index_fields_read(&own, quote->event, quote->event_bytes);
-    return have_one_currency(&f, &own) && quote_sides_combine(own.number, f.number)
+    return fields_texts_equal(event_currency(&f), event_currency(&own)) &&
+                   quote_sides_combine(own.number, f.number)
                ? add_joined(to, quote, &own, &f)
                : event_list_add(to, quote);
 }

@@ -123,7 +123,7 @@ static int read_back(struct settling *s, struct unsettled *group, size_t n, sett
     r.time_ns = q.to_ns = end_of(s, group, n);
     for (uint64_t limit = ROUND_EVENTS_MIN + 4 * n; e == 0 && narrow(s, &q, group, n); limit *= 2) {
         r.events = 0;
-        e = market_read(s->market, &q, true, limit, (struct query_place){ 0 }, on_event, &r);
+        e = market_read(s->market, &q, true, limit, on_event, &r);
         q.to_ns = r.events == limit ? r.time_ns + 1 : 0;
     }
     return e;
@@ -268,18 +268,13 @@ static int find_standing_trades(struct settling *s)
 
 /* --- quotes: find the source's last one with other sides -------------------------------------- */
 
-static bool have_one_source(const struct index_fields *a, const struct index_fields *b)
-{
-    return a->source_bytes == b->source_bytes && memcmp(a->source, b->source, a->source_bytes) == 0;
-}
-
 static int offer_side(struct settling *s, struct unsettled *u, const struct event_out *event,
                       const struct index_fields *f)
 {
     struct index_fields last;
 
     index_fields_of(&last, &u->made->event[0].out);
-    if (f->which != sluice_v1_Event_quote_tag || !have_one_source(f, &last) ||
+    if (f->which != sluice_v1_Event_quote_tag || !index_fields_share_source(f, &last) ||
         quote_sides_of(f->number) == quote_sides_of(last.number))
         return 0;
     u->floor_ns = MAX(u->floor_ns, event->time_ns);
@@ -298,7 +293,7 @@ static int begin_side(struct settling *s, struct unsettled *u)
     u->floor_ns = MAX(u->floor_ns, quote->time_ns - MIN(quote->time_ns, QUOTE_SIDES_APART_NS_MAX));
     for (unsigned i = 0; e == 0 && old != NULL && i < 2 && old->event[i].out.index != 0; i++) {
         index_fields_of(&f, &old->event[i].out);
-        u->first = have_one_source(&f, &last) ? old->mark.last + 1 : 0;
+        u->first = index_fields_share_source(&f, &last) ? old->mark.last + 1 : 0;
         e = offer_side(s, u, &old->event[i].out, &f);
     }
     u->group = u->first > 0 ? 1 : 2;

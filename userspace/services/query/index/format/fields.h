@@ -12,7 +12,9 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
+#include "base/protobuf/wire.h"
 #include "store/event_out.h"
 
 #define FIELDS_NUMBERS 8u
@@ -45,6 +47,23 @@ struct index_fields {
     uint32_t price_scale, size_scale;
     struct trade_texts trade;
 };
+
+static inline bool fields_texts_equal(struct wire a, struct wire b)
+{
+    return wire_left(&a) == wire_left(&b) &&
+           (a.at == a.end || memcmp(a.at, b.at, wire_left(&a)) == 0);
+}
+
+static inline bool fields_text_is(struct wire a, const char *text)
+{
+    return fields_texts_equal(a, wire_init(text, strlen(text)));
+}
+
+static inline bool index_fields_share_source(const struct index_fields *a,
+                                             const struct index_fields *b)
+{
+    return a->source_bytes == b->source_bytes && memcmp(a->source, b->source, a->source_bytes) == 0;
+}
 
 /* Goes by the bytes alone. */
 void index_fields_read(struct index_fields *ret, const uint8_t *event, size_t bytes);
