@@ -68,6 +68,7 @@ CASES = {
     "AND_BACK": Case(sales("a", [*range(10), *range(13, 30)], tradeId="") + sales("b", range(10, 13), tradeId="")),
     "STANDS_IN_ONCE": Case([sale("aaba"[n], n, n * 600, tradeId="") for n in range(4)]),
     "SOON_AFTER": Case(sales("a", FIRST) + sales("b", SECOND, -5.5)),
+    "WITHIN_A_TIMESTAMP": Case([sale("ab"[n >= 15], n, n // 4) for n in ALL], lengths=("1d",)),
     "OWN_NUMBERS": Case(sales("a", FIRST) + sales("b", FIRST, 600, size=77)),
     "IDS_OF_A_DAY": Case(sales("a", FIRST) + sales("b", FIRST, 86400)),
     "LATER_VENUE": Case(sales("a", FIRST) + sales("b", FIRST, 600, venue="XNYS")),
@@ -102,6 +103,9 @@ CASES = {
     "ECHO_NEXT_DAY": Case([], sales("a", ALL) + sales("b", ALL, 13 * 3600), TWICE),
     "ECHO_OF_LONG_END": Case([], [sale(s, n, at_s + n / 10) for s, at_s, first in (("a", 0, 0), ("b", 900, 300))
                                   for n in range(first, first + 600)], TWICE),
+    "ECHO_AMID": Case([], [sale("a", 3, 180), *(sale("b", n, n * 60 - 5 * 3600) for n in range(6))], TWICE),
+    "ECHO_BETWEEN": Case([], [*(sale(s, n, 3600 * (n + 5 * (s == "b" and n > 1))) for s in "ab" for n in (1, 2, 3)),
+                              *(sale(s, 9, 9 * 3600, cancels="3") for s in "ab")], TWICE),
     "RARE_AND_DELAYED": Case([], [sale(s, n, at_s + n * 3600, tradeId="") for s, at_s in (("a", 0), ("b", 900))
                                   for n in range(2)], TWICE),
     "MATCHED_DIFFER": Case([], sales("okx", ALL, venue="") + [sale("okx-trades", 7, venue="", size=1)], TWICE),

@@ -7,10 +7,8 @@
 
 #include "base/alloc.h"
 #include "net/trades/trade_exchanges.h"
-#include "proto/event.pb.h"
 #include "query/bars/bar_set.h"
-#include "query/bars/shared_symbols.h"
-#include "query/bars/search.h"
+#include "query/engine/symbols.h"
 #include "query/index/format/fields.h"
 
 static_assert(INDEX_SOURCE_BYTES < NAMES_BYTES_MAX, "the name of a source is terminated");
@@ -25,18 +23,11 @@ void feeds_fini(struct feeds *f)
     free(f->at);
     free(f->slot);
     free(f->contested);
+    free(f->by_symbol);
     *f = (struct feeds){ 0 };
 }
 
 /* --- venues ----------------------------------------------------------------------------------- */
-
-uint8_t feeds_venue_code(const char *source, size_t source_bytes, uint8_t venue)
-{
-    char text[INDEX_SOURCE_BYTES + 1] = "";
-    const char *exchange = trade_source_venue(memcpy(text, source, source_bytes));
-
-    return venue != VENUE_NONE ? venue : traits_venue((const uint8_t *)exchange, strlen(exchange));
-}
 
 int64_t feeds_venue(struct names *names, uint32_t *hint, uint32_t source, const uint8_t *text,
                     size_t bytes)
@@ -94,171 +85,147 @@ static int make_room(struct feeds *f)
     return f->slot != NULL ? 0 : -ENOMEM;
 }
 
+/* --- the counts of indexes -------------------------------------------------------------------- */
+
+static int walk_row(void *walk, uint32_t row, const struct index_symbol *s)
+{
+    const struct feeds_walk *w = walk;
+    struct opened_counts c;
+    int e = 0;
+
+    if ((s->name_bytes > 0 && s->name[s->name_bytes - 1] == '~') ||
+        (w->has_symbol != NULL && !w->has_symbol(s->name, s->name_bytes)))
+        return 0;
+    opened_counts_open(&c, w->part, row, w->query->from_ns, w->query->to_ns);
+    while (e == 0 && opened_counts_next(&c))
+        e = w->on_count(w->arg, s, w->kind[c.at.kind], &c.at);
+    return e ?: c.error;
+}
+
+static int name_reporter(struct names *names, const struct index_kind *k, struct reporter *ret)
+{
+    const int64_t source = names_get(names, 0, k->source, k->source_bytes);
+
+    if (source < 0)
+        return (int)source;
+    const char *exchange = trade_source_venue(names->at[source].text);
+
+    *ret = (struct reporter){ feeds_hash(&names->at[source]), (uint32_t)source, k->venue };
+    if (k->venue == VENUE_NONE)
+        ret->venue = traits_venue((const uint8_t *)exchange, strlen(exchange));
+    return 0;
+}
+
+int feeds_walk_index(void *walk, struct opened *o, uint64_t from_ns, uint64_t to_ns)
+{
+    struct feeds_walk *w = walk;
+    const struct index *x = o->index;
+    int e = ALLOC_GROW(w->kind, w->room, x->header.kinds) ? 0 : -ENOMEM;
+
+    w->part = o;
+    for (uint32_t i = 0; e == 0 && i < x->header.kinds; i++)
+        e = opened_wants(o, i) ? name_reporter(w->names, &o->kind[i], &w->kind[i]) : 0;
+    if (e != 0 || w->on_count == NULL || !opened_wants_any(o))
+        return e;
+    return query_symbol_rows(w->query, x, walk_row, w);
+}
+
 /* --- the survey ------------------------------------------------------------------------------- */
 
-struct reporter {
-    uint32_t source;
-    uint8_t venue;
-};
-
-struct surveying {
-    struct run *run;
-    struct feeds *feeds;
-    bool lists_shared;
-    /* Of the current index. */
-    const struct opened *part;
-    struct minutes range;
-    struct reporter *kind;
-    uint32_t room;
-};
-
-static int note(struct feeds *f, uint32_t symbol, struct reporter by, uint32_t minute,
-                uint64_t trades)
+static int note(void *feeds, const struct index_symbol *s, struct reporter by,
+                const struct index_count *count)
 {
-    const struct minutes here = { minute, minute + 1 };
-    const int e = make_room(f);
+    struct feeds *f = feeds;
+    const uint32_t minute = (uint32_t)count->minute;
 
-    if (e < 0)
-        return e;
-    uint32_t *slot = slot_of(f, symbol, by.source, minute / FEEDS_DAY_MINUTES);
+    if (names_get_hinted(&f->symbols, &f->symbol_hint, 0, s->name, s->name_bytes) < 0 ||
+        make_room(f) < 0)
+        return -ENOMEM;
+    uint32_t *slot = slot_of(f, f->symbol_hint, by.source, minute / FEEDS_DAY_MINUTES);
 
     if (*slot == 0 && f->n == FEEDS_MAX)
         return -E2BIG;
     if (*slot == 0) {
-        f->at[f->n] = (struct feed){ .symbol = symbol, .source = by.source, .venue = by.venue };
+        f->at[f->n] =
+            (struct feed){ .symbol = f->symbol_hint, .source = by.source, .venue = by.venue };
         *slot = ++f->n;
     }
     struct feed *feed = &f->at[*slot - 1];
 
-    feed->minutes = minutes_join(feed->minutes, here);
+    feed->minutes = minutes_join(feed->minutes, (struct minutes){ minute, minute + 1 });
     feed->venue = feed->venue == by.venue ? by.venue : VENUE_SEVERAL;
-    feed->trades = (uint32_t)MIN(feed->trades + trades, UINT32_MAX);
+    feed->trades = (uint32_t)MIN(feed->trades + (uint64_t)count->events, UINT32_MAX);
     return 0;
 }
 
-static int name_reporter(struct feeds *f, const void *source, size_t bytes, uint8_t venue,
-                         struct reporter *ret)
+static int survey(void *walk, struct run *r)
 {
-    const int64_t number = names_get(&f->names, 0, source, bytes);
-
-    *ret = (struct reporter){ (uint32_t)number, feeds_venue_code(source, bytes, venue) };
-    return (int)MIN(number, 0);
+    feeds_fini(((struct feeds_walk *)walk)->arg);
+    return run_aggregate(r, &(struct aggregate){ .add = feeds_walk_index, .arg = walk });
 }
 
-static bool wants_symbol(const struct surveying *s, const void *text, size_t bytes)
-{
-    return !feeds_is_invented(text, bytes) && (!s->lists_shared || shared_symbols_has(text, bytes));
-}
-
-static int note_row(void *arg, uint32_t row, const struct index_symbol *name)
-{
-    struct surveying *s = arg;
-    struct opened_counts c;
-    int64_t symbol = -1;
-    int e = 0;
-
-    if (!wants_symbol(s, name->name, name->name_bytes))
-        return 0;
-    opened_counts_open(&c, s->part, row, minutes_ns(s->range.first), minutes_ns(s->range.end));
-    while (e == 0 && opened_counts_next(&c)) {
-        if (symbol < 0)
-            symbol = names_get(&s->feeds->symbols, 0, name->name, name->name_bytes);
-        e = symbol < 0 ? -ENOMEM
-                       : note(s->feeds, (uint32_t)symbol, s->kind[c.at.kind], (uint32_t)c.at.minute,
-                              c.at.events);
-    }
-    return e ?: c.error;
-}
-
-/* The counts may include withdrawn trades. Those only make the query compare more minutes. */
-static int note_index(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
-{
-    struct surveying *s = arg;
-    const struct index *x = o->index;
-    int e = ALLOC_GROW(s->kind, s->room, x->header.kinds) ? 0 : -ENOMEM;
-
-    if (!opened_wants_any(o))
-        return e;
-    s->part = o;
-    s->range = minutes_of(from_ns, to_ns);
-    for (uint32_t i = 0; e == 0 && i < x->header.kinds; i++) {
-        const struct index_kind *k = &o->kind[i];
-
-        if (opened_wants(o, i))
-            e = name_reporter(s->feeds, k->source, k->source_bytes, k->venue, &s->kind[i]);
-    }
-    return e ?: query_symbol_rows(s->run->query, x, note_row, s);
-}
-
-static int survey(void *arg, struct run *r)
-{
-    struct surveying *s = arg;
-
-    s->run = r;
-    feeds_fini(s->feeds);
-    return run_aggregate(r, &(struct aggregate){ .add = note_index, .arg = s });
-}
-
-int feeds_survey(struct feeds *f, struct parts *p, const struct query *q, bool lists_shared,
-                 struct query_result *result)
+int feeds_survey(struct feeds *f, struct parts *p, const struct query *q,
+                 bool (*has_symbol)(const void *text, size_t bytes), struct query_result *result)
 {
     const struct minutes whole = minutes_of(q->from_ns, q->to_ns); /* so that the counts answer */
-    struct surveying s = { .feeds = f, .lists_shared = lists_shared };
+    struct feeds_walk w = { q, &f->names, has_symbol, note, .arg = f };
     struct query trades = *q;
 
     trades.from_ns = minutes_ns(whole.first);
     trades.to_ns = minutes_ns(whole.end);
     trades.amendments = AMENDMENTS_NONE;
-    const int e = run_query(p, &trades, result, survey, &s);
+    const int e = run_query(p, &trades, result, survey, &w);
 
-    free(s.kind);
+    free(w.kind);
     return e;
 }
 
 /* --- neighbours and rivals -------------------------------------------------------------------- */
 
-static int add_rival(struct feeds *f, struct feed *feed, const struct feed *other)
+int feeds_neighbours(struct feeds *f, int (*each)(void *arg, struct feed *a, struct feed *later),
+                     void *arg)
 {
-    const struct minutes near = { MAX(feed->minutes.first + 1, other->minutes.first) - 1,
-                                  MIN(feed->minutes.end, other->minutes.end + 1) };
-
-    if (!ALLOC_GROW(feed->rival, feed->rivals_room, feed->rivals + 1))
-        return -ENOMEM;
-    feed->rival[feed->rivals++] = (struct rival){ (uint32_t)(other - f->at), f->rivalries };
-    if (feeds_day(feed) == feeds_day(other)) /* else only their ends meet */
-        feed->shared = minutes_join(feed->shared, near);
-    return 0;
-}
-
-static bool meets(const struct feed *f, struct minutes range)
-{
-    return f->minutes.first < range.end && f->minutes.end > range.first;
-}
-
-/* Finds the neighbours and rivals of order[0] among the n - 1 feeds that follow it. */
-static int contest(struct feeds *f, const uint32_t *order, uint32_t n, struct minutes range)
-{
-    struct feed *a = &f->at[order[0]];
     int e = 0;
 
-    for (uint32_t i = 1; e == 0 && i < n; i++) {
-        struct feed *b = &f->at[order[i]];
-        const uint32_t between = b->minutes.first - MIN(b->minutes.first, a->minutes.end);
+    for (uint32_t i = 0; i < f->n; i++) {
+        struct feed *a = &f->at[f->by_symbol[i]];
 
-        if (b->symbol != a->symbol || between > FEEDS_ECHO_NS / INDEX_MINUTE_NS)
-            break;
-        if (a->source == b->source || !feeds_codes_may_meet(a->venue, b->venue) ||
-            (!meets(a, range) && !meets(b, range)))
-            continue;
-        a->has_neighbour = b->has_neighbour = true;
-        if (between == 0 && MAX(a->rivals, b->rivals) == FEEDS_RIVALS_MAX) {
-            f->crowded = a;
-        } else if (between == 0) {
-            e = add_rival(f, a, b) ?: add_rival(f, b, a);
-            e = ++f->rivalries > FEEDS_MAX ? -E2BIG : e;
+        for (uint32_t k = i + 1; e == 0 && k < f->n; k++) {
+            struct feed *b = &f->at[f->by_symbol[k]];
+
+            if (b->symbol != a->symbol ||
+                b->minutes.first > a->minutes.end + FEEDS_ECHO_NS / INDEX_MINUTE_NS)
+                break;
+            if (a->source != b->source && feeds_codes_may_meet(a->venue, b->venue) &&
+                (minutes_meet(a->minutes, f->range) || minutes_meet(b->minutes, f->range)))
+                e = each(arg, a, b);
         }
     }
     return e;
+}
+
+static int add_rival(struct feeds *f, struct feed *feed, const struct feed *other)
+{
+    if (!ALLOC_GROW(feed->rival, feed->rivals_room, feed->rivals + 1))
+        return -ENOMEM;
+    feed->rival[feed->rivals++] = (struct rival){ (uint32_t)(other - f->at), f->rivalries };
+    return 0;
+}
+
+static int contest(void *feeds, struct feed *a, struct feed *b)
+{
+    struct feeds *f = feeds;
+
+    a->has_neighbour = b->has_neighbour = true;
+    if (!minutes_meet(minutes_join(feeds_near(a, b), feeds_near(b, a)), f->range))
+        return 0;
+    if (MAX(a->rivals, b->rivals) == FEEDS_RIVALS_MAX) {
+        f->crowded = a;
+        return 0;
+    }
+    const int e = add_rival(f, a, b) ?: add_rival(f, b, a);
+
+    return ++f->rivalries > FEEDS_MAX ? -E2BIG : e;
 }
 
 static int by_symbol_and_beginning(const void *a, const void *b, void *feeds)
@@ -277,19 +244,19 @@ static int by_day(const void *a, const void *b, void *feeds)
 
 int feeds_contest(struct feeds *f, struct minutes range)
 {
-    uint32_t *order = f->contested = malloc((f->n + 1) * sizeof *order);
-    int e = 0;
-
-    if (order == NULL)
+    f->range = range;
+    f->by_symbol = malloc((f->n + 1) * sizeof *f->by_symbol);
+    f->contested = malloc((f->n + 1) * sizeof *f->contested);
+    if (f->by_symbol == NULL || f->contested == NULL)
         return -ENOMEM;
     for (uint32_t i = 0; i < f->n; i++)
-        order[i] = i;
-    qsort_r(order, f->n, sizeof *order, by_symbol_and_beginning, f->at);
-    for (uint32_t i = 0; e == 0 && i < f->n; i++)
-        e = contest(f, order + i, f->n - i, range);
+        f->by_symbol[i] = i;
+    qsort_r(f->by_symbol, f->n, sizeof *f->by_symbol, by_symbol_and_beginning, f->at);
+    const int e = feeds_neighbours(f, contest, f);
+
     for (uint32_t i = 0; i < f->n; i++)
-        if (f->at[order[i]].has_neighbour)
-            order[f->contested_n++] = order[i];
-    qsort_r(order, f->contested_n, sizeof *order, by_day, f->at);
+        if (f->at[i].has_neighbour)
+            f->contested[f->contested_n++] = i;
+    qsort_r(f->contested, f->contested_n, sizeof *f->contested, by_day, f->at);
     return e;
 }

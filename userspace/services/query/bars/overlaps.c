@@ -1,23 +1,21 @@
 /*
- * overlaps.c - see overlaps.h. Both steps read contested minutes in the order of time, and listen
- * to twins.h.
+ * overlaps.c - see overlaps.h. Each pass reads some minutes of some feeds in the order of time, and
+ * gives their trades to twins.h.
  */
 #include "query/bars/overlaps.h"
-
-#include <xxhash.h>
 
 #include "base/alloc.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "proto/event.pb.h"
+#include "query/bars/bar_set.h"
 #include "query/bars/conditions.h"
 #include "query/bars/shared_symbols.h"
 #include "query/bars/search.h"
 #include "query/index/format/fields.h"
 
 #define MARGIN_NS   (2 * FEEDS_NEAR_NS) /* around a range: it has the twins of all trades near it */
-#define END_MINUTES 2u                  /* of a feed, in which an echo is looked for */
 #define GROWTH      4u                  /* of ranges and steps */
 #define STEP_TRADES 65536u              /* a step should read at least so many */
 #define COPIES_MAX  (1u << 20)          /* that judging keeps */
@@ -30,20 +28,18 @@
      TRADE_BIT(price) | TRADE_BIT(price_scale) | TRADE_BIT(size) | TRADE_BIT(size_scale) |         \
      TRADE_BIT(trade_id) | TRADE_BIT(venue) | TRADE_BIT(currency) | TRADE_BIT(conditions))
 
-/* Times; to_ns is not included. */
-struct times {
-    uint64_t from_ns, to_ns;
-};
-
 struct comparison {
     struct overlaps *overlaps;
     struct parts *parts;
     struct query_result *result;
-    struct times range;
-    struct changes *dropped; /* NULL: it judges */
-    struct times window;     /* of those */
+    enum { FINDS_TWINS, KEEPS_IDS, LOOKS_UP_IDS, DROPS } pass;
+    struct times range;      /* that it judges, or in which it drops */
+    struct changes *dropped; /* only for DROPS */
     /* While the setting may still overrule a feed, a doubt is only noted. */
     bool is_final, has_doubt;
+    /* The search for echoes: the numbers of its symbols, and where its next round begins. */
+    uint32_t first_symbol, end_symbol;
+    uint64_t round_ns;
 
     struct twins *twins;
     struct query query; /* of the current step */
@@ -78,15 +74,16 @@ void overlaps_free(struct overlaps *o)
     free(o);
 }
 
-static struct times widened(struct times t, uint64_t by_ns)
-{
-    return (struct times){ t.from_ns - MIN(t.from_ns, by_ns),
-                           t.to_ns + MIN(UINT64_MAX - t.to_ns, by_ns) };
-}
-
 static struct times within(struct times t, struct times bounds)
 {
     return (struct times){ MAX(t.from_ns, bounds.from_ns), MIN(t.to_ns, bounds.to_ns) };
+}
+
+static struct times whole_days(struct times t)
+{
+    return (
+        struct times){ t.from_ns - t.from_ns % FEEDS_DAY_NS,
+                       times_widened(t, FEEDS_DAY_NS - 1 - (t.to_ns - 1) % FEEDS_DAY_NS).to_ns };
 }
 
 static struct times asked(const struct overlaps *o)
@@ -123,15 +120,6 @@ static const char *source_of(const struct overlaps *o, struct report r)
     return o->feeds.names.at[o->feeds.at[r.feed].source].text;
 }
 
-/* Is negative if the setting prefers a's source, positive if it prefers b's, and else 0. */
-static int compare_sources(const struct overlaps *o, struct report a, struct report b)
-{
-    const uint32_t x = settings_preference(&o->choices.chosen, source_of(o, a));
-    const uint32_t y = settings_preference(&o->choices.chosen, source_of(o, b));
-
-    return (x > y) - (x < y);
-}
-
 int overlaps_refuse(const struct overlaps *o, struct report first, struct report later)
 {
     const char *a = source_of(o, first), *b = source_of(o, later);
@@ -149,38 +137,46 @@ int overlaps_refuse(const struct overlaps *o, struct report first, struct report
         o->conditions == NULL ? "get every row with --as-sent, " : "");
 }
 
-/* Are both trades in these times, or so near that a twin of theirs may be? */
-static bool are_near(struct times t, struct report first, struct report later)
+/* Is a trade in the query's range, or so near that a twin of it may be? */
+static bool is_asked(const struct overlaps *o, struct report r)
 {
-    t = widened(t, FEEDS_NEAR_NS);
-    return first.ns >= t.from_ns && later.ns < t.to_ns;
+    return times_have(times_widened(asked(o), FEEDS_NEAR_NS), r.ns);
 }
 
-static int on_doubt(void *arg, struct report first, struct report later)
+/* Is it certain that a doubt between two feeds changes nothing? A query of one day does not know
+ * what is overruled on another, so the better feed's state on another day must not matter. */
+static bool is_decided(const struct feeds *f, const struct feed *a, const struct feed *b)
+{
+    const struct feed *worse = a->rank > b->rank ? a : b;
+
+    if (a->rank == b->rank || feeds_day(a) == feeds_day(b))
+        return a->is_overruled || b->is_overruled;
+    return worse->is_overruled || !minutes_meet(worse->minutes, f->range);
+}
+
+/* Returns -ERESTART if the rest of the trades' days may remove the doubt. */
+static int on_doubt(void *arg, struct report one, struct report other)
 {
     struct comparison *c = arg;
     struct overlaps *o = c->overlaps;
-    struct feed *a = &o->feeds.at[first.feed], *b = &o->feeds.at[later.feed];
-    const bool is_one_day = first.ns / FEEDS_DAY_NS == later.ns / FEEDS_DAY_NS;
+    struct feed *a = &o->feeds.at[one.feed], *b = &o->feeds.at[other.feed];
 
-    /* At the edge of what is read, a trade may only seem to have no twin. */
-    if (c->dropped != NULL ||
-        (first.ns - c->range.from_ns < FEEDS_NEAR_NS && c->range.from_ns > 0) ||
-        c->range.to_ns - later.ns <= FEEDS_NEAR_NS)
+    if (is_decided(&o->feeds, a, b))
         return 0;
-    const int order = compare_sources(o, first, later);
-
-    /* A query of one day does not know what is overruled on another, so that must not matter. */
-    if ((a->is_overruled || b->is_overruled) && (is_one_day || order == 0))
-        return 0;
-    if (order != 0) {
-        (order < 0 ? b : a)->is_overruled = o->has_copies = o->lacks_copies = true;
+    if (a->rank != b->rank) {
+        (a->rank > b->rank ? a : b)->is_overruled = o->has_copies = o->lacks_copies = true;
         return 0;
     }
-    if (o->never_refuses || !are_near(asked(o), first, later))
+    if (o->never_refuses || (!is_asked(o, one) && !is_asked(o, other)))
         return 0;
+    for (unsigned i = 0; i < 2; i++) {
+        const uint64_t ns = i == 0 ? one.ns : other.ns;
+
+        if (times_have(whole_days(c->range), ns) && !times_have_day(c->range, ns))
+            return -ERESTART;
+    }
     c->has_doubt = true;
-    return c->is_final ? overlaps_refuse(o, first, later) : 0;
+    return c->is_final ? overlaps_refuse(o, one, other) : 0;
 }
 
 static int drop(struct comparison *c, struct report r)
@@ -189,7 +185,7 @@ static int drop(struct comparison *c, struct report r)
     const struct name *source = &f->names.at[f->at[r.feed].source];
     const struct name *symbol = &f->symbols.at[f->at[r.feed].symbol];
 
-    if (r.ns < c->window.from_ns || r.ns >= c->window.to_ns)
+    if (!times_have(c->range, r.ns))
         return 0;
     const int64_t of_source =
         names_get_hinted(&c->dropped->sources, &c->dropped_hint, 0, source->text, source->bytes);
@@ -219,12 +215,11 @@ static int on_twin(void *arg, struct sale *first, const struct sale *later)
     struct comparison *c = arg;
     struct overlaps *o = c->overlaps;
     const struct report a = first->standing, b = later->report;
-    const int order = compare_sources(o, a, b);
-    const bool stays =
-        order != 0 ? order < 0 : a.index < b.index || (a.index == b.index && a.slot < b.slot);
+    const int order = COMPARE(o->feeds.at[a.feed].rank, o->feeds.at[b.feed].rank);
+    const bool stays = (order ?: COMPARE(a.index, b.index) ?: COMPARE(a.slot, b.slot)) < 0;
 
     first->standing = stays ? a : b;
-    if (c->dropped != NULL)
+    if (c->pass == DROPS)
         return drop(c, stays ? b : a);
     note_twin(o, first->report);
     note_twin(o, b);
@@ -234,7 +229,7 @@ static int on_twin(void *arg, struct sale *first, const struct sale *later)
             return -ENOMEM;
         o->copy[o->copies++] = stays ? b : a;
     }
-    if (first->rule != later->rule && order == 0 && are_near(asked(o), first->report, b)) {
+    if (first->rule != later->rule && order == 0 && is_asked(o, b)) {
         o->unlike[0] = first->report;
         o->unlike[1] = b;
         o->unlike_rules |= first->rule ^ later->rule;
@@ -244,40 +239,29 @@ static int on_twin(void *arg, struct sale *first, const struct sale *later)
 
 /* --- reading the contested minutes ------------------------------------------------------------ */
 
-enum { CONTESTED_RANGES = 3 };
-
-/* Finds the minutes of a feed that the comparison still has to read. */
-static void contested_minutes(const struct comparison *c, const struct feed *f,
-                              struct minutes ret[CONTESTED_RANGES])
-{
-    const struct minutes all = f->minutes;
-    const uint32_t ends = MIN(END_MINUTES, all.end - all.first);
-    bool has_rival = false;
-
-    if (c->dropped != NULL) {
-        ret[0] = ret[1] = ret[2] = overlaps_copies(f);
-        return;
-    }
-    for (uint32_t i = 0; i < f->rivals && !f->is_overruled; i++) {
-        const struct feed *rival = &c->overlaps->feeds.at[f->rival[i].feed];
-
-        has_rival |= !rival->is_overruled && feeds_day(rival) == feeds_day(f);
-    }
-    ret[0] = (struct minutes){ all.first, all.first + ends };
-    ret[1] = has_rival ? f->shared : (struct minutes){ 0 };
-    ret[2] = (struct minutes){ all.end - ends, all.end };
-}
-
-/* The least range that has all of those within these bounds. */
+/* The least range with those minutes of a feed and of the bounds that the pass has to read. */
 static struct minutes contested_within(const struct comparison *c, const struct feed *f,
                                        struct minutes bounds)
 {
-    struct minutes at[CONTESTED_RANGES], all = { 0 };
+    const struct feeds *feeds = &c->overlaps->feeds;
+    const struct minutes first = { f->minutes.first, f->minutes.first + 1 };
+    const struct minutes last = { f->minutes.end - 1, f->minutes.end };
+    struct minutes all = { 0 };
 
-    contested_minutes(c, f, at);
-    for (unsigned i = 0; i < CONTESTED_RANGES; i++)
-        all = minutes_join(all, minutes_within(at[i], bounds));
-    return all;
+    if (c->pass == DROPS)
+        return minutes_within(overlaps_copies(f), bounds);
+    if (c->pass != FINDS_TWINS && f->symbol >= c->first_symbol && f->symbol < c->end_symbol)
+        return (c->pass == KEEPS_IDS ? f->is_kept : f->is_searched)
+                   ? minutes_within(f->minutes, bounds)
+                   : all;
+    for (uint32_t i = 0; c->pass == FINDS_TWINS && i < f->rivals; i++)
+        if (!is_decided(feeds, f, &feeds->at[f->rival[i].feed]))
+            all = minutes_join(all, feeds_near(f, &feeds->at[f->rival[i].feed]));
+    if (all.end == 0)
+        return all;
+    /* The feed's ends stand for its turns before and after the shared minutes. */
+    return minutes_join(minutes_within(all, bounds),
+                        minutes_join(minutes_within(first, bounds), minutes_within(last, bounds)));
 }
 
 static int take_sale(struct comparison *c, const struct event_out *event, struct index_fields *f,
@@ -293,6 +277,7 @@ static int take_sale(struct comparison *c, const struct event_out *event, struct
                     MIN(f->trade.venue.bytes, NAMES_BYTES_MAX));
     struct sale s = { .report = r,
                       .standing = r,
+                      .symbol = feed->symbol,
                       .venue = (uint32_t)venue,
                       .currency = traits_currency(f->trade.currency.at, f->trade.currency.bytes),
                       .is_void = change != NULL && change->is_cancelled };
@@ -302,6 +287,8 @@ static int take_sale(struct comparison *c, const struct event_out *event, struct
     if (wire_left(&id) > 0)
         s.id = XXH3_64bits_withSeed(id.at, wire_left(&id), XXH3_64bits(f->symbol, f->symbol_bytes))
                    ?: 1;
+    if (text_uint64((const char *)id.at, wire_left(&id), &s.number) == 0)
+        s.number++;
     if (e == 0 && change != NULL && !s.is_void) {
         e = amendments_correct(&c->changes, change, event, &corrected);
         index_fields_of(f, e == 0 ? &corrected : event);
@@ -314,7 +301,10 @@ static int take_sale(struct comparison *c, const struct event_out *event, struct
     }
     if (!s.is_void && o->conditions != NULL)
         s.rule = conditions_rule(o->conditions, f->trade.conditions.at, f->trade.conditions.bytes);
-    return twins_take(c->twins, &s);
+    c->round_ns = c->pass == KEEPS_IDS ? r.ns : c->round_ns;
+    return c->pass == KEEPS_IDS      ? twins_keep_id(c->twins, &s)
+           : c->pass == LOOKS_UP_IDS ? twins_look_up(c->twins, &s)
+                                     : twins_take(c->twins, &s);
 }
 
 static int take_trade(struct comparison *c, const struct event_out *event)
@@ -333,12 +323,11 @@ static int take_trade(struct comparison *c, const struct event_out *event)
         return -ENOMEM;
     const struct feed *feed = feeds_find(feeds, (uint32_t)symbol, (uint32_t)source, ns);
 
-    if (!f.has_trade || feed == NULL || !feed->has_neighbour ||
-        contested_within(c, feed, minutes_of(ns, ns + 1)).end == 0)
+    if (!f.has_trade || feed == NULL || contested_within(c, feed, minutes_of(ns, ns + 1)).end == 0)
         return 0;
     const struct report r = { ns, event->index, event->slot, (uint32_t)(feed - feeds->at) };
 
-    return c->dropped != NULL && feed->is_overruled ? drop(c, r) : take_sale(c, event, &f, r);
+    return c->pass == DROPS && feed->is_overruled ? drop(c, r) : take_sale(c, event, &f, r);
 }
 
 static int on_trade(void *arg, const struct event_out *event)
@@ -396,6 +385,7 @@ static int read_step(struct comparison *c)
 {
     struct query_reader to = { .each = on_trade, .arg = c, .fields = SALE_FIELDS };
 
+    c->error = 0;
     amendments_fini(&c->changes);
     const int e = amendments_of(c->parts, &c->query, c->result, &c->changes)
                       ?: search_read(NULL, c->parts, &c->query, &to, c->result);
@@ -404,25 +394,20 @@ static int read_step(struct comparison *c)
 }
 
 /* Reads in steps, so that it can leave out the symbols about which it has decided. */
-static int compare(struct comparison *c)
+static int read_pass(struct comparison *c, struct times t)
 {
-    uint64_t ns = c->range.from_ns, width_ns = END_MINUTES * INDEX_MINUTE_NS;
+    uint64_t ns = t.from_ns, width_ns = 2 * INDEX_MINUTE_NS;
     uint32_t first = 0;
     int e = 0;
 
-    c->twins =
-        twins_open(&c->overlaps->feeds,
-                   (struct twins_listener){ .on_twin = on_twin, .on_doubt = on_doubt, .arg = c });
-    if (c->twins == NULL)
-        return -ENOMEM;
     while (e == 0) {
         struct search_symbols symbols = { 0 };
         const uint64_t read_before = c->result->events_read;
 
         ns = MAX(ns, minutes_ns(next_minute(c, &first, (uint32_t)(ns / INDEX_MINUTE_NS))));
-        if (ns >= c->range.to_ns)
+        if (ns >= t.to_ns)
             break;
-        narrow(c, first, (struct times){ ns, ns + MIN(width_ns, c->range.to_ns - ns) }, &symbols);
+        narrow(c, first, (struct times){ ns, ns + MIN(width_ns, t.to_ns - ns) }, &symbols);
         e = read_step(c);
         const uint64_t read = c->result->events_read - read_before;
         const uint64_t wanted = STEP_TRADES + 4 * c->changes.amendments; /* each step reads these */
@@ -439,78 +424,149 @@ static int compare(struct comparison *c)
             width_ns = MAX(width_ns / GROWTH, NS_PER_S);
         }
     }
-    e = e ?: twins_end(c->twins);
-    twins_close(c->twins);
     amendments_fini(&c->changes);
     return e;
 }
 
+/* --- echoes ----------------------------------------------------------------------------------- */
+
+/* May a judged trade of this feed have an id, but no twin in the neighbour's source? */
+static bool may_be_lone(const struct feeds *f, const struct feed *a, const struct feed *neighbour)
+{
+    const struct minutes judged = minutes_within(a->minutes, f->range);
+    const struct feed *b =
+        feeds_find(f, a->symbol, neighbour->source, minutes_ns(a->minutes.first));
+
+    if (judged.end == 0 || a->has_lone_id || b == NULL || is_decided(f, a, b) ||
+        feeds_rival_bit(a, (uint32_t)(b - f->at)) == 0)
+        return judged.end != 0;
+    return judged.first < feeds_near(a, b).first || judged.end > feeds_near(a, b).end;
+}
+
+/* Only judged trades are kept. So the smaller feed serves for both only if it is judged whole. */
+static int choose_search(void *comparison, struct feed *a, struct feed *b)
+{
+    const struct comparison *c = comparison;
+    const struct feeds *f = &c->overlaps->feeds;
+    const struct feed *smaller = a->trades <= b->trades ? a : b;
+    bool keeps_a = may_be_lone(f, a, b), keeps_b = may_be_lone(f, b, a);
+
+    if ((!keeps_a && !keeps_b) || is_decided(f, a, b) ||
+        (c->overlaps->never_refuses && a->rank == b->rank))
+        return 0;
+    if (times_have_day(c->range, minutes_ns(smaller->minutes.first))) {
+        keeps_a = smaller == a;
+        keeps_b = smaller == b;
+    }
+    a->is_kept |= keeps_a;
+    b->is_searched |= keeps_a;
+    b->is_kept |= keeps_b;
+    a->is_searched |= keeps_b;
+    return 0;
+}
+
+/* Searches the current symbols, in as many rounds as their ids need. */
+static int search_symbols(struct comparison *c)
+{
+    int e = -ENOSPC;
+
+    for (c->round_ns = c->range.from_ns; e == -ENOSPC; twins_end_round(c->twins)) {
+        c->pass = KEEPS_IDS;
+        e = read_pass(c, (struct times){ c->round_ns, c->range.to_ns });
+        if (e != 0 && c->error != -ENOSPC)
+            return e;
+        const struct times kept = twins_kept(c->twins);
+
+        c->pass = LOOKS_UP_IDS;
+        const int looked = kept.to_ns > 0 ? read_pass(c, times_widened(kept, FEEDS_ECHO_NS)) : 0;
+
+        if (looked != 0)
+            return looked;
+    }
+    return 0;
+}
+
+/* Takes as many symbols at a time as fill one round, so that few trades are read twice. */
+static int search_echoes(struct comparison *c)
+{
+    struct feeds *f = &c->overlaps->feeds;
+    int e = feeds_neighbours(f, choose_search, c);
+
+    for (uint32_t i = 0; e == 0 && i < f->n;) {
+        uint64_t ids = 0;
+
+        c->first_symbol = c->end_symbol = f->at[f->by_symbol[i]].symbol;
+        for (; i < f->n; i++) {
+            const struct feed *feed = &f->at[f->by_symbol[i]];
+
+            if (feed->symbol >= c->end_symbol && ids >= TWINS_IDS_MAX / 2)
+                break;
+            c->end_symbol = feed->symbol + 1;
+            ids += feed->is_kept ? feed->trades : 0;
+        }
+        e = ids > 0 ? search_symbols(c) : 0;
+    }
+    return e ?: twins_end_search(c->twins);
+}
+
 /* --- judging ---------------------------------------------------------------------------------- */
 
-/* Estimates how many trades a comparison reads. */
-static uint64_t contested_trades(const struct feeds *f)
+static int compare(struct comparison *c)
+{
+    const bool judges = c->dropped == NULL;
+    struct twins_listener to = { on_twin, on_doubt, c, .asked = asked(c->overlaps) };
+
+    if (judges)
+        to.judged = times_widened(c->range, FEEDS_NEAR_NS);
+    c->twins = twins_open(&c->overlaps->feeds, to);
+    if (c->twins == NULL)
+        return -ENOMEM;
+    c->pass = judges ? FINDS_TWINS : DROPS;
+    const int e = read_pass(c, times_widened(c->range, MARGIN_NS))
+                      ?: judges ? twins_end(c->twins) ?: search_echoes(c)
+                                : 0;
+
+    twins_close(c->twins);
+    return e;
+}
+
+/* Finds the feeds of c->range, and their neighbours. */
+static int survey(struct comparison *c, enum shared_symbols shared)
+{
+    struct overlaps *o = c->overlaps;
+    struct feeds *f = &o->feeds;
+
+    forget_range(o);
+    const int e = feeds_survey(f, c->parts, query_of(c, times_widened(c->range, FEEDS_ECHO_NS)),
+                               shared == SHARED_LISTED ? shared_symbols_has : NULL, c->result)
+                      ?: feeds_contest(f, minutes_of(c->range.from_ns, c->range.to_ns));
+
+    for (struct feed *feed = f->at; feed < f->at + f->n; feed++)
+        feed->rank = settings_preference(&o->choices.chosen, f->names.at[feed->source].text);
+    return e;
+}
+
+static bool is_busy(const struct feeds *f)
 {
     uint64_t trades = 0;
 
-    for (uint32_t i = 0; i < f->contested_n; i++) {
-        const struct feed *at = &f->at[f->contested[i]];
-        const uint32_t minutes = at->minutes.end - at->minutes.first;
-
-        trades += (uint64_t)at->trades *
-                  MIN(at->shared.end - at->shared.first + 2 * END_MINUTES, minutes) / minutes;
-    }
-    return trades;
+    for (const struct feed *feed = f->at; feed < f->at + f->n; feed++)
+        trades += feed->has_neighbour && minutes_meet(feed->minutes, f->range) ? feed->trades : 0;
+    return trades > DAY_TRADES_MAX;
 }
 
-static int survey(struct comparison *c, struct times judged, enum shared_symbols shared)
-{
-    struct feeds *f = &c->overlaps->feeds;
-
-    return feeds_survey(f, c->parts, query_of(c, c->range), shared == SHARED_LISTED, c->result)
-               ?: feeds_contest(f, minutes_of(judged.from_ns, judged.to_ns));
-}
-
-/* Finds the contested feeds, and the range in which they have to be compared. A setting decides
- * about whole days. Without one, only the query's own range matters. */
-static int find_feeds(struct comparison *c, struct times judged)
-{
-    struct overlaps *o = c->overlaps;
-    const uint64_t margin_ns = o->divides_days ? MARGIN_NS : FEEDS_DAY_NS;
-    enum shared_symbols shared;
-    int e;
-
-    c->range = widened(judged, margin_ns);
-    e = shared_symbols_find(c->parts, query_of(c, widened(judged, MIN(margin_ns, FEEDS_ECHO_NS))),
-                            c->result, &shared);
-    if (e != 0 || shared == SHARED_NONE)
-        return e;
-    if (o->choices.setting.is_slow && !o->choices.is_read &&
-        ((e = survey(c, judged, shared)) != 0 || o->feeds.contested_n == 0))
-        return e;
-    e = choices_read(&o->choices);
-    c->is_final = o->choices.chosen.prefer[0] == '\0';
-    if (c->is_final)
-        c->range = within(c->range, widened(asked(o), MARGIN_NS));
-    return e ?: survey(c, judged, shared);
-}
-
-/* Returns -ERESTART if it has to begin with a part of the day instead. */
-static int judge_range(struct comparison *c, struct times judged, bool is_first)
+static int judge_feeds(struct comparison *c)
 {
     struct overlaps *o = c->overlaps;
     const struct feeds *f = &o->feeds;
-    int e = find_feeds(c, judged);
 
-    if (e != 0 || f->contested_n == 0)
-        return e;
-    if (is_first && o->is_limited && c->is_final && contested_trades(f) > DAY_TRADES_MAX)
-        return -ERESTART;
     if (f->crowded != NULL && !o->never_refuses)
         return text_refuse(o->choices.error, CHOICES_ERROR_BYTES,
                            "too many sources have trades of %s at the same time to compare them: "
                            "name the wanted ones with --source",
                            f->symbols.at[f->crowded->symbol].text);
-    e = compare(c);
+    const int e = f->contested_n > 0 ? compare(c) : 0;
+
     if (e != 0 || !c->has_doubt)
         return e;
     o->copies = 0;
@@ -518,18 +574,44 @@ static int judge_range(struct comparison *c, struct times judged, bool is_first)
     return compare(c);
 }
 
+/* Judges *t, and may widen it. A setting decides about whole days. Without one, the query's own
+ * range suffices unless it has a doubt. Returns -ERESTART if a page has to begin with less. */
+static int judge_range(struct comparison *c, struct times *t, bool is_first)
+{
+    struct overlaps *o = c->overlaps;
+    enum shared_symbols shared;
+
+    c->range = whole_days(*t);
+    int e = shared_symbols_find(c->parts, query_of(c, times_widened(c->range, FEEDS_ECHO_NS)),
+                                c->result, &shared);
+
+    if (e != 0 || shared == SHARED_NONE)
+        return e;
+    if (o->choices.setting.is_slow && !o->choices.is_read &&
+        ((e = survey(c, shared)) != 0 || o->feeds.contested_n == 0))
+        return e;
+    e = choices_read(&o->choices);
+    c->is_final = o->choices.chosen.prefer[0] == '\0';
+    if (c->is_final)
+        c->range = within(*t, asked(o));
+    if ((e = e ?: survey(c, shared)) != 0)
+        return e;
+    if (is_first && o->is_limited && c->is_final && is_busy(&o->feeds))
+        return -ERESTART;
+    if ((e = judge_feeds(c)) != -ERESTART)
+        return e;
+    c->range = *t = whole_days(*t);
+    return survey(c, shared) ?: judge_feeds(c);
+}
+
 static struct times next_range(const struct overlaps *o, uint64_t ns, bool newest_first)
 {
-    const struct times around = widened((struct times){ ns, ns + 1 }, o->width_ns - 1);
-    struct times t = within(around, newest_first ? (struct times){ o->query->from_ns, ns + 1 }
-                                                 : (struct times){ ns, o->query->to_ns });
+    const struct times around = times_widened((struct times){ ns, ns + 1 }, o->width_ns - 1);
+    const struct times t = within(around, newest_first ? (struct times){ o->query->from_ns, ns + 1 }
+                                                       : (struct times){ ns, o->query->to_ns });
 
-    assert(t.from_ns <= ns && ns < t.to_ns);
-    if (o->divides_days)
-        return t;
-    t.from_ns -= t.from_ns % FEEDS_DAY_NS;
-    t.to_ns = widened(t, FEEDS_DAY_NS - 1 - (t.to_ns - 1) % FEEDS_DAY_NS).to_ns;
-    return t;
+    assert(times_have(t, ns));
+    return o->divides_days ? t : whole_days(t);
 }
 
 int overlaps_judge(struct overlaps *o, struct parts *p, uint64_t ns, bool newest_first,
@@ -540,12 +622,12 @@ int overlaps_judge(struct overlaps *o, struct parts *p, uint64_t ns, bool newest
     if (is_first)
         o->width_ns = o->is_limited ? 1 : UINT64_MAX;
     for (; !overlaps_has_judged(o, ns); is_first = false) {
-        const struct times t = next_range(o, ns, newest_first);
-        const uint64_t length_ns = t.to_ns - t.from_ns;
+        struct times t = next_range(o, ns, newest_first);
         struct comparison c = { .overlaps = o, .parts = p, .result = result };
 
         forget_range(o);
-        const int e = judge_range(&c, t, is_first);
+        const int e = judge_range(&c, &t, is_first);
+        const uint64_t length_ns = t.to_ns - t.from_ns;
 
         if (e == -ERESTART) {
             o->divides_days = true;
@@ -577,13 +659,7 @@ int overlaps_check(struct overlaps *o, struct parts *p, struct query_result *res
 int overlaps_drop(struct overlaps *o, struct parts *p, uint64_t from_ns, uint64_t to_ns,
                   struct query_result *result, struct changes *changes)
 {
-    const struct times window = { from_ns, to_ns };
-    struct comparison c = { .overlaps = o,
-                            .parts = p,
-                            .result = result,
-                            .range = widened(window, MARGIN_NS),
-                            .dropped = changes,
-                            .window = window };
+    struct comparison c = { o, p, result, .range = { from_ns, to_ns }, .dropped = changes };
     int e = 0;
 
     assert(o->from_ns <= from_ns && to_ns <= o->to_ns);

@@ -3,12 +3,11 @@
  */
 #include "query/bars/shared_symbols.h"
 
-#include <xxhash.h>
+#include <stdlib.h>
 
-#include "base/alloc.h"
 #include "proto/event.pb.h"
 #include "query/bars/feeds.h"
-#include "query/bars/search.h"
+#include "query/engine/symbols.h"
 
 #define SLOTS     (1u << 19)
 #define FILLS_MAX (SLOTS / 4 * 3)
@@ -42,13 +41,18 @@ static struct sighting *first_slot(uint32_t symbol)
     return &table.slot[i];
 }
 
+static bool is_same(const struct sighting *a, const struct sighting *b)
+{
+    return a->symbol == b->symbol && a->source == b->source && a->venue == b->venue;
+}
+
 static void note_sighting(struct sighting r)
 {
     struct sighting *const first = first_slot(r.symbol), *at = first;
 
     for (; !first->is_shared && at->source != SOURCE_UNKNOWN;
          at = &table.slot[(at + 1 - table.slot) % SLOTS]) {
-        if (at->symbol == r.symbol && at->source == r.source && at->venue == r.venue)
+        if (is_same(at, &r))
             return;
         first->is_shared = at->symbol == r.symbol && at->source != r.source &&
                            feeds_codes_may_meet(at->venue, r.venue);
@@ -75,14 +79,9 @@ bool shared_symbols_has(const void *symbol, size_t bytes)
 /* --- parts ------------------------------------------------------------------------------------ */
 
 struct looking {
-    const struct opened *part;
     struct run *run;
     enum shared_symbols shared;
-    bool notes_symbols;
-    bool lacks_index;      /* the current part does, for some of its segments */
-    uint64_t source;       /* of that part so far */
-    struct sighting *kind; /* of the current index; `symbol` is the one that was noted last */
-    uint32_t room;
+    struct sighting last; /* that it has noted */
 };
 
 static uint64_t joined(uint64_t source, uint64_t other)
@@ -92,71 +91,44 @@ static uint64_t joined(uint64_t source, uint64_t other)
                                                     : SOURCE_SEVERAL;
 }
 
-static int note_row(void *looking, uint32_t row, const struct index_symbol *name)
+static int note_count(void *looking, const struct index_symbol *symbol, struct reporter by,
+                      const struct index_count *count)
 {
+    const struct sighting s = { by.hash, hash_symbol(symbol->name, symbol->name_bytes),
+                                .venue = by.venue };
     struct looking *l = looking;
-    const uint32_t symbol = hash_symbol(name->name, name->name_bytes);
-    struct opened_counts c;
 
-    if (feeds_is_invented(name->name, name->name_bytes))
+    if (is_same(&s, &l->last))
         return 0;
-    opened_counts_open(&c, l->part, row, 0, UINT64_MAX);
-    while (opened_counts_next(&c)) {
-        struct sighting *kind = &l->kind[c.at.kind];
-
-        if (kind->symbol == symbol && symbol != 0)
-            continue;
-        kind->symbol = symbol;
-        pthread_mutex_lock(&table.lock);
-        note_sighting(*kind);
-        pthread_mutex_unlock(&table.lock);
-    }
-    return c.error;
-}
-
-static int look_at_index(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
-{
-    struct looking *l = arg;
-    const struct index *x = o->index;
-
-    if (!ALLOC_GROW(l->kind, l->room, x->header.kinds))
-        return -ENOMEM;
-    for (uint32_t i = 0; i < x->header.kinds; i++) {
-        const struct index_kind *kind = &o->kind[i];
-
-        if (!opened_wants(o, i))
-            continue;
-        l->kind[i] =
-            (struct sighting){ .source = XXH3_64bits(kind->source, kind->source_bytes) | 1ull << 63,
-                               .venue = feeds_venue_code(kind->source, kind->source_bytes,
-                                                         kind->venue) };
-        l->source = joined(l->source, l->kind[i].source);
-    }
-    l->part = o;
-    return l->notes_symbols ? query_symbol_rows(l->run->query, x, note_row, l) : 0;
+    pthread_mutex_lock(&table.lock);
+    note_sighting(l->last = s);
+    pthread_mutex_unlock(&table.lock);
+    return 0;
 }
 
 static int lack_index(void *arg, const struct part_list *stripes, uint64_t from_ns, uint64_t to_ns)
 {
-    ((struct looking *)arg)->lacks_index = true;
-    return 0;
+    return -ENODATA;
 }
 
 /* Lets the part remember what its indexes say, unless it lacks one. */
 static int look_at_part(struct looking *l, struct part *part, bool notes_symbols)
 {
-    l->notes_symbols = notes_symbols;
-    l->lacks_index = false;
-    l->source = SOURCE_NONE;
+    struct names sources = { 0 };
+    struct feeds_walk w = { l->run->query, &sources, NULL, notes_symbols ? note_count : NULL,
+                            .arg = l };
     const int e = run_aggregate_part(
-        l->run, &(struct aggregate){ .add = look_at_index, .add_stripes = lack_index, .arg = l },
-        part);
+        l->run, &(struct aggregate){ feeds_walk_index, NULL, &w, lack_index }, part);
 
-    if (e == 0 && !l->lacks_index) {
-        part->trade_source = l->source;
+    if (e == 0) {
+        part->trade_source = sources.n == 1   ? feeds_hash(sources.at)
+                             : sources.n == 0 ? SOURCE_NONE
+                                              : SOURCE_SEVERAL;
         part->has_noted_symbols |= notes_symbols;
     }
-    return e;
+    names_fini(&sources);
+    free(w.kind);
+    return e == -ENODATA ? 0 : e;
 }
 
 static bool is_read(const struct part *part, const struct query *q)
@@ -227,7 +199,6 @@ int shared_symbols_find(struct parts *p, const struct query *q, struct query_res
     const int e = run_query(p, q, result, look, &l);
     bool is_named = q->symbols == 0;
 
-    free(l.kind);
     for (unsigned i = 0; l.shared == SHARED_LISTED && !is_named && i < q->symbols; i++)
         is_named = shared_symbols_has(query_symbols(q)[i].text, strlen(query_symbols(q)[i].text));
     *ret = l.shared == SHARED_LISTED && !is_named ? SHARED_NONE : l.shared;

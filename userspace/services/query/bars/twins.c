@@ -1,26 +1,36 @@
 /*
  * twins.c - keeps each trade for FEEDS_NEAR_NS, in which a twin can find it by its id. Then it
- * follows the turns in which two rivals have reported their other trades. A sample of the older
- * trades stays, in which an echo finds its original. One echo is enough for a doubt.
+ * follows the turns in which two rivals have reported their other trades.
  */
 #include "query/bars/twins.h"
 
 #include <assert.h>
-#include <xxhash.h>
 
 #include "base/alloc.h"
 #include "net/trades/trade_exchanges.h"
+#include "query/bars/bar_set.h"
 
-#define BUCKETS         65536u
-#define ECHO_PLACES_MAX 32u   /* of one symbol and day */
-#define CHAIN_MAX       1024u /* of trades that are looked at, if a feed gives all the same id */
-#define VENUES_MAX      32u   /* a feed with more may have any */
+#define BUCKETS     65536u
+#define CHAIN_MAX   1024u /* of trades that are looked at, if a feed gives all the same id */
+#define VENUES_MAX  32u   /* a feed with more may have any */
+#define CREDIT_MAX  8     /* so twins vouch only for the few trades around them */
+#define NUMBERS_GAP 100u  /* at most, between neighbouring trades of one numbering */
+
+/* Two trades that may be one. */
+struct doubt {
+    struct report one, other;
+    bool exists;
+};
 
 /* The consecutive trades without twins that one of two rivals has had last. */
 struct turn {
     struct sale last;
     uint64_t first_ns;
-    uint64_t trades;       /* 0: there is no turn */
+    uint64_t trades; /* 0: there is no turn */
+    /* A twin adds 1 to the credit, and a suspicious change of turns takes 1. Such a change is open
+     * until the credit is positive, and is then excused. */
+    int credit;
+    struct doubt open, excused;
     bool follows_rival;    /* the rival has had a trade before it */
     bool begins_close;     /* to that trade */
     bool has_shared_venue; /* the rival may report the venue of one of its trades */
@@ -32,41 +42,34 @@ struct venues {
     uint32_t n, at[VENUES_MAX];
 };
 
-/* A judged sale, which another feed may repeat later. */
-struct original {
-    uint64_t key; /* echo_key(); 0: there is none */
-    uint64_t ns;
+struct kept_id {
+    uint64_t id, values, ns; /* values: a hash of the price and size */
     uint32_t feed, venue;
+    uint32_t previous; /* in its bucket, plus 1 */
 };
 
-/* The first original stays for FEEDS_ECHO_NS, and so does the last one of the feed before. So no
- * number of trades hides an echo of a feed's beginning or end. */
-struct echo_place {
-    struct original first, before, last;
-};
-
-/* The originals of one symbol on one day. */
-struct sample {
-    struct echo_place *place;
-    uint32_t places, day;
-};
-
-struct samples {
-    struct sample earlier, latest;
+/* What the ids of one feed have met in a feed that it follows or precedes. */
+struct vote {
+    struct doubt echo;
+    int64_t lead; /* of echoes, over different trades with the same id */
 };
 
 struct twins {
-    const struct feeds *feeds;
+    struct feeds *feeds;
     struct twins_listener to;
-    struct venues *venues;   /* of each feed, so far */
-    struct turn *turn;       /* of each rivalry */
-    struct samples *samples; /* of each symbol */
-    uint32_t symbols;
+    struct venues *venues; /* of each feed, so far */
+    struct turn *turn;     /* of each rivalry */
     /* The sales from `oldest` to `next` wait. They are numbered from 0, and at[0] is `base`. */
     struct sale *at;
     uint64_t base, oldest, next;
     uint32_t room;
     uint64_t bucket[BUCKETS]; /* the number of its last sale, plus 1 */
+    /* The search for echoes. */
+    struct kept_id *kept;
+    uint32_t *kept_bucket, kept_n, kept_room;
+    struct names pairs; /* of feeds; their numbers are those of the votes */
+    struct vote *vote;
+    uint32_t votes_room;
 };
 
 /* Turns tell nothing about feeds of two days, or of sources whose senders leave out each other's
@@ -77,7 +80,7 @@ static bool may_alternate(const struct feeds *f, const struct feed *a, const str
            trade_sources_are_matched(f->names.at[a->source].text, f->names.at[b->source].text);
 }
 
-struct twins *twins_open(const struct feeds *f, struct twins_listener to)
+struct twins *twins_open(struct feeds *f, struct twins_listener to)
 {
     struct twins *t = calloc(1, sizeof *t);
 
@@ -85,11 +88,9 @@ struct twins *twins_open(const struct feeds *f, struct twins_listener to)
         return NULL;
     t->feeds = f;
     t->to = to;
-    t->symbols = f->symbols.n;
     t->venues = calloc(f->n, sizeof *t->venues);
     t->turn = calloc(f->rivalries + 1, sizeof *t->turn);
-    t->samples = calloc(t->symbols, sizeof *t->samples);
-    if (t->venues != NULL && t->turn != NULL && t->samples != NULL)
+    if (t->venues != NULL && t->turn != NULL)
         return t;
     twins_close(t);
     return NULL;
@@ -99,18 +100,17 @@ void twins_close(struct twins *t)
 {
     if (t == NULL)
         return;
-    for (uint32_t i = 0; t->samples != NULL && i < t->symbols; i++) {
-        free(t->samples[i].earlier.place);
-        free(t->samples[i].latest.place);
-    }
-    free(t->samples);
+    twins_end_round(t);
+    names_fini(&t->pairs);
+    free(t->vote);
+    free(t->kept);
     free(t->venues);
     free(t->turn);
     free(t->at);
     free(t);
 }
 
-static const struct feed *feed_of(const struct twins *t, const struct sale *s)
+static struct feed *feed_of(const struct twins *t, const struct sale *s)
 {
     return &t->feeds->at[s->report.feed];
 }
@@ -120,62 +120,26 @@ static bool may_share_venue(const struct twins *t, uint32_t venue, uint32_t othe
     return feeds_may_share_venue(&t->feeds->names, venue, other);
 }
 
-/* --- echoes ----------------------------------------------------------------------------------- */
-
-/* A hash of the symbol, trade id, price and size; 0 for a sale that lacks them. */
-static uint64_t echo_key(const struct sale *s)
+static bool are_alike(const struct sale *a, const struct sale *b)
 {
-    const __int128 values[] = { s->price, (__int128)s->size };
-
-    return s->id == 0 || s->is_void ? 0 : XXH3_64bits_withSeed(values, sizeof values, s->id) ?: 1;
+    return a->price == b->price && a->size == b->size;
 }
 
-static int note_original(struct twins *t, const struct sale *s)
+/* Lets d stand for these two trades, too. */
+static void note_doubt(const struct twins *t, struct doubt *d, struct report one,
+                       struct report other)
 {
-    const struct original o = { echo_key(s), s->report.ns, s->report.feed, s->venue };
-    struct samples *both = &t->samples[feed_of(t, s)->symbol];
-    const uint32_t day = (uint32_t)(o.ns / FEEDS_DAY_NS);
-
-    if (o.key == 0)
-        return 0;
-    if (both->latest.place == NULL || both->latest.day != day) {
-        const uint32_t places = MIN(feed_of(t, s)->trades, ECHO_PLACES_MAX);
-
-        free(both->earlier.place);
-        both->earlier = both->latest;
-        both->latest = (struct sample){ calloc(places, sizeof(struct echo_place)), places, day };
-        if (both->latest.place == NULL)
-            return -ENOMEM;
-    }
-    struct echo_place *p = &both->latest.place[o.key % both->latest.places];
-
-    if (p->first.key == 0 || o.ns - p->first.ns > FEEDS_ECHO_NS)
-        p->first = o;
-    if (p->last.feed != o.feed)
-        p->before = p->last;
-    p->last = o;
-    return 0;
+    if (!d->exists ||
+        (!times_have(t->to.asked, d->one.ns) && !times_have(t->to.asked, d->other.ns)))
+        *d = (struct doubt){ one, other, true };
 }
 
-/* Reports a doubt if another source has had this trade at an earlier time. */
-static int check_echo(const struct twins *t, const struct sample *sample, const struct sale *s,
-                      uint64_t key)
+static int raise_doubt(const struct twins *t, struct doubt *d)
 {
-    if (key == 0 || sample->place == NULL)
-        return 0;
-    const struct echo_place *p = &sample->place[key % sample->places];
-    const struct original *all[] = { &p->first, &p->before, &p->last };
+    const bool exists = d->exists;
 
-    for (unsigned i = 0; i < sizeof all / sizeof *all; i++) {
-        const struct original *o = all[i];
-
-        if (o->key == key && s->report.ns - o->ns <= FEEDS_ECHO_NS &&
-            t->feeds->at[o->feed].source != feed_of(t, s)->source &&
-            may_share_venue(t, o->venue, s->venue))
-            return t->to.on_doubt(t->to.arg, (struct report){ .ns = o->ns, .feed = o->feed },
-                                  s->report);
-    }
-    return 0;
+    d->exists = false;
+    return exists ? t->to.on_doubt(t->to.arg, d->one, d->other) : 0;
 }
 
 /* --- turns ------------------------------------------------------------------------------------ */
@@ -205,16 +169,19 @@ static bool are_close(const struct sale *a, const struct sale *later)
            later->report.ns - a->report.ns < FEEDS_NEAR_NS;
 }
 
-/* Does the rival's trade s, which ends this turn, look like a copy of the turn's last trade? */
-static bool repeats(const struct twins *t, const struct turn *turn, const struct sale *s)
+/* Does the rival's trade s, which ends this turn, look like a copy of one of its last trades?
+ * `first` is the first sale with the timestamp of s. */
+static bool repeats(const struct twins *t, const struct turn *turn, const struct sale *s,
+                    const struct sale *first)
 {
     const struct sale *last = &turn->last;
-    const uint64_t later_ns = s->report.ns - last->report.ns;
-    const bool is_alike =
-        s->price == last->price && s->size == last->size && later_ns < FEEDS_NEAR_NS;
+    const uint64_t bit = feeds_rival_bit(feed_of(t, last), s->report.feed);
 
-    return (later_ns == 0 || (is_alike && turn->trades <= 2)) &&
-           may_share_venue(t, last->venue, s->venue);
+    for (const struct sale *at = s - MIN(s - first, CHAIN_MAX); at < s; at++)
+        if (at->report.feed == last->report.feed && (at->twins & bit) == 0 && are_alike(at, s))
+            return true;
+    return are_alike(last, s) && s->report.ns - last->report.ns < FEEDS_NEAR_NS &&
+           turn->trades <= 2;
 }
 
 /* Does the rival's trade s end a turn of less than a second, which has followed one of its own? */
@@ -224,24 +191,59 @@ static bool is_brief(const struct twins *t, const struct turn *turn, const struc
            (turn->has_shared_venue || may_report(t, turn->last.report.feed, s->venue));
 }
 
-static int take_turn(struct twins *t, const struct rival *rival, const struct sale *s)
+static void add_credit(const struct twins *t, struct turn *turn, int credit)
 {
+    turn->credit = MIN(turn->credit + credit, CREDIT_MAX);
+    if (turn->credit > 0 && turn->open.exists)
+        note_doubt(t, &turn->excused, turn->open.one, turn->open.other);
+    turn->open.exists &= turn->credit <= 0;
+}
+
+/* Weighs the change of turns that the rival's trade s makes. */
+static int end_turn(const struct twins *t, struct turn *turn, const struct sale *s,
+                    const struct sale *first)
+{
+    const struct sale *last = &turn->last;
+    const bool brief = is_brief(t, turn, s), one_venue = may_share_venue(t, last->venue, s->venue);
+    const bool is_repeat = one_venue && repeats(t, turn, s, first);
+    const uint64_t gap = MAX(s->number, last->number) - MIN(s->number, last->number);
+    const bool are_numbered =
+        last->number != 0 && s->number != 0 && gap <= NUMBERS_GAP + (uint64_t)(s - first);
+    const bool continues = are_numbered && s->number == last->number + 1;
+    /* A backup feed may stand in for one rare trade, but not twice, and not within a minute. */
+    const bool is_suspicious =
+        is_repeat || (one_venue && s->report.ns == last->report.ns && !continues) ||
+        (brief && (turn->has_had_brief || turn->begins_close || are_close(last, s)));
+
+    turn->has_had_brief |= brief;
+    turn->follows_rival = true;
+    turn->trades = 0;
+    if (!is_suspicious)
+        return 0;
+    /* Twins say nothing about trades without ids, or about equal ones with unrelated ids. */
+    if (last->id == 0 || s->id == 0 || (is_repeat && !are_numbered))
+        return t->to.on_doubt(t->to.arg, last->report, s->report);
+    note_doubt(t, &turn->open, last->report, s->report);
+    add_credit(t, turn, -1);
+    if (turn->credit > -CREDIT_MAX)
+        return 0;
+    turn->credit = 0;
+    return raise_doubt(t, &turn->open);
+}
+
+/* Takes a sale that has no twin in this rival. */
+static int take_turn(struct twins *t, const struct rival *rival, const struct sale *s,
+                     const struct sale *first)
+{
+    struct feed *own = feed_of(t, s), *other = &t->feeds->at[rival->feed];
     struct turn *turn = &t->turn[rival->rivalry];
     int e = 0;
 
+    own->has_lone_id |= s->id != 0 && feeds_day(own) == feeds_day(other);
     if (turn->first_ns == 0)
-        turn->may_alternate = may_alternate(t->feeds, feed_of(t, s), &t->feeds->at[rival->feed]);
-    if (turn->trades > 0 && turn->last.report.feed != s->report.feed && !turn->may_alternate) {
-        const bool brief = is_brief(t, turn, s);
-
-        /* A backup feed may stand in for one rare trade, but not twice, and not within a minute. */
-        if (repeats(t, turn, s) ||
-            (brief && (turn->has_had_brief || turn->begins_close || are_close(&turn->last, s))))
-            e = t->to.on_doubt(t->to.arg, turn->last.report, s->report);
-        turn->has_had_brief |= brief;
-        turn->follows_rival = true;
-        turn->trades = 0;
-    }
+        turn->may_alternate = may_alternate(t->feeds, own, other);
+    if (turn->trades > 0 && turn->last.report.feed != s->report.feed && !turn->may_alternate)
+        e = end_turn(t, turn, s, first);
     if (turn->trades++ == 0) {
         turn->first_ns = s->report.ns;
         turn->begins_close = turn->follows_rival && are_close(&turn->last, s);
@@ -252,22 +254,50 @@ static int take_turn(struct twins *t, const struct rival *rival, const struct sa
     return e;
 }
 
-/* Judges the oldest sale. One with a twin is a trade of both rivals, and so ends their turn. */
+/* A sale with a twin is a trade of both rivals, and so ends their turn of an earlier timestamp. */
+static void share_turn(const struct twins *t, const struct rival *rival, const struct sale *s)
+{
+    struct turn *turn = &t->turn[rival->rivalry];
+    const struct feed *other = &t->feeds->at[rival->feed];
+
+    if (turn->trades == 0 || turn->last.report.ns < s->report.ns) {
+        turn->last = *s;
+        turn->follows_rival = true;
+        turn->trades = 0;
+    }
+    add_credit(t, turn, 1);
+    for (const struct rival *third = other->rival; third < other->rival + other->rivals; third++)
+        if (third->feed > rival->feed && (feeds_rival_bit(feed_of(t, s), third->feed) & s->twins))
+            add_credit(t, &t->turn[third->rivalry], 1); /* its two twins are twins, too */
+}
+
+static int by_number(const void *a, const void *b)
+{
+    const struct sale *x = a, *y = b;
+
+    return COMPARE(x->symbol, y->symbol) ?: COMPARE(x->number, y->number)
+        ?: COMPARE(x->report.index, y->report.index) ?: COMPARE(x->report.slot, y->report.slot);
+}
+
+/* Judges the sales of the oldest timestamp in the order of their ids, because the order of the log
+ * tells only which feed was stored first. */
 static int judge(struct twins *t)
 {
-    const struct sale *s = &t->at[t->oldest++ - t->base];
-    const struct feed *f = feed_of(t, s);
-    int e = note_original(t, s);
+    struct sale *const first = &t->at[t->oldest - t->base], *end = first;
+    int e = 0;
 
-    for (uint32_t i = 0; e == 0 && i < f->rivals; i++) {
-        struct turn *turn = &t->turn[f->rival[i].rivalry];
+    for (; t->oldest < t->next && end->report.ns == first->report.ns; end++)
+        t->oldest++;
+    if (end - first > 1)
+        qsort(first, (size_t)(end - first), sizeof *first, by_number);
+    for (const struct sale *s = first; s < end; s++) {
+        const struct feed *f = feed_of(t, s);
 
-        if ((s->twins >> i & 1) != 0) {
-            turn->last = *s;
-            turn->follows_rival = true;
-            turn->trades = 0;
-        } else if (!s->is_void) {
-            e = take_turn(t, &f->rival[i], s);
+        for (uint32_t i = 0; e == 0 && i < f->rivals; i++) {
+            if ((s->twins >> i & 1) != 0)
+                share_turn(t, &f->rival[i], s);
+            else if (!s->is_void && times_have(t->to.judged, s->report.ns))
+                e = take_turn(t, &f->rival[i], s, first);
         }
     }
     return e;
@@ -279,6 +309,8 @@ int twins_end(struct twins *t)
 
     while (e == 0 && t->oldest < t->next)
         e = judge(t);
+    for (uint32_t i = 0; e == 0 && i < t->feeds->rivalries; i++)
+        e = raise_doubt(t, &t->turn[i].open);
     return e;
 }
 
@@ -288,18 +320,8 @@ int twins_end(struct twins *t)
 static bool are_twins(const struct sale *a, const struct sale *later)
 {
     return later->report.ns / NS_PER_MS - a->report.ns / NS_PER_MS <= 1 &&
-           a->is_void == later->is_void && a->price == later->price && a->size == later->size &&
+           a->is_void == later->is_void && are_alike(a, later) &&
            (a->currency == later->currency || a->currency == 0 || later->currency == 0);
-}
-
-/* The bit of a rival among those of a feed, or 0. */
-static uint64_t rival_bit(const struct feed *f, uint32_t rival)
-{
-    static_assert(FEEDS_RIVALS_MAX <= 64, "each has a bit");
-    for (uint32_t i = 0; i < f->rivals; i++)
-        if (f->rival[i].feed == rival)
-            return 1ull << i;
-    return 0;
 }
 
 /* Returns 1 if s has a twin, 0 or an error. A rival that has its id otherwise is a doubt. Two twins
@@ -311,7 +333,8 @@ static int find_twin(struct twins *t, const struct sale *s)
 
     for (unsigned i = 0; link > t->oldest && i < CHAIN_MAX; i++) {
         struct sale *other = &t->at[link - 1 - t->base];
-        const uint64_t bit = other->id == s->id ? rival_bit(feed_of(t, other), s->report.feed) : 0;
+        const uint64_t bit =
+            other->id == s->id ? feeds_rival_bit(feed_of(t, other), s->report.feed) : 0;
 
         link = other->previous;
         if ((bit & ~other->twins) == 0 || !may_share_venue(t, other->venue, s->venue))
@@ -320,7 +343,7 @@ static int find_twin(struct twins *t, const struct sale *s)
             different = other;
             continue;
         }
-        const uint64_t rival = rival_bit(feed_of(t, s), other->report.feed);
+        const uint64_t rival = feeds_rival_bit(feed_of(t, s), other->report.feed);
         const int e = (met & rival) == 0 ? t->to.on_twin(t->to.arg, other, s) : 0;
 
         if (e != 0)
@@ -328,9 +351,10 @@ static int find_twin(struct twins *t, const struct sale *s)
         other->twins |= (met & rival) == 0 ? bit : 0;
         met |= rival;
     }
-    if (met != 0)
-        return 1;
-    return different != NULL ? t->to.on_doubt(t->to.arg, different->report, s->report) : 0;
+    if (met != 0 || different == NULL || !times_have(t->to.judged, different->report.ns) ||
+        !times_have(t->to.judged, s->report.ns))
+        return met != 0;
+    return t->to.on_doubt(t->to.arg, different->report, s->report);
 }
 
 static int keep(struct twins *t, const struct sale *s)
@@ -353,7 +377,6 @@ static int keep(struct twins *t, const struct sale *s)
 
 int twins_take(struct twins *t, struct sale *s)
 {
-    const struct samples *samples = &t->samples[feed_of(t, s)->symbol];
     int e = 0;
 
     assert(feed_of(t, s)->has_neighbour);
@@ -364,10 +387,118 @@ int twins_take(struct twins *t, struct sale *s)
     s->previous = t->bucket[s->id % BUCKETS];
     if (e == 0 && s->id != 0)
         e = find_twin(t, s);
-    if (e != 0)
-        return MIN(e, 0);
-    const uint64_t key = echo_key(s);
+    return e != 0 ? MIN(e, 0) : keep(t, s);
+}
 
-    return check_echo(t, &samples->earlier, s, key)
-               ?: check_echo(t, &samples->latest, s, key) ?: keep(t, s);
+/* --- echoes ----------------------------------------------------------------------------------- */
+
+static uint64_t values_of(const struct sale *s)
+{
+    const __int128 values[] = { s->price, (__int128)s->size };
+
+    return XXH3_64bits(values, sizeof values);
+}
+
+/* Each day has its own bucket, because ids may restart daily. */
+static uint32_t *bucket_of(const struct twins *t, uint64_t id, uint64_t day)
+{
+    return &t->kept_bucket[(id + day) % TWINS_IDS_MAX];
+}
+
+int twins_keep_id(struct twins *t, const struct sale *s)
+{
+    const uint64_t ns = s->report.ns;
+
+    if (s->id == 0 || s->is_void)
+        return 0;
+    if (t->kept_n >= TWINS_IDS_MAX && ns > t->kept[t->kept_n - 1].ns)
+        return -ENOSPC;
+    if (t->kept_n == TWINS_IDS_MAX + QUERY_GROUPS_MAX)
+        return -E2BIG;
+    t->kept_bucket = t->kept_bucket ?: calloc(TWINS_IDS_MAX, sizeof *t->kept_bucket);
+    if (t->kept_bucket == NULL || !ALLOC_GROW(t->kept, t->kept_room, t->kept_n + 1))
+        return -ENOMEM;
+    uint32_t *bucket = bucket_of(t, s->id, ns / FEEDS_DAY_NS);
+
+    t->kept[t->kept_n] =
+        (struct kept_id){ s->id, values_of(s), ns, s->report.feed, s->venue, *bucket };
+    *bucket = ++t->kept_n;
+    return 0;
+}
+
+struct times twins_kept(const struct twins *t)
+{
+    return t->kept_n > 0 ? (struct times){ t->kept[0].ns, t->kept[t->kept_n - 1].ns + 1 }
+                         : (struct times){ 0 };
+}
+
+/* Judges two trades that have the same id at different times. Between feeds that run at the same
+ * time, one echo is a doubt, and one difference shows that their twins were accidents. Feeds that
+ * follow one another may have begun their ids anew, so there an echo can be outvoted. */
+static int meet(struct twins *t, const struct kept_id *k, const struct sale *s)
+{
+    const struct feed *a = &t->feeds->at[k->feed], *b = feed_of(t, s);
+    const struct report kept = { .ns = k->ns, .feed = k->feed };
+    const uint32_t pair[] = { k->feed, s->report.feed }, known = t->pairs.n;
+    const bool is_echo = k->values == values_of(s);
+
+    if (feeds_day(a) == feeds_day(b) && minutes_meet(a->minutes, b->minutes)) {
+        for (const struct rival *r = a->rival; !is_echo && r < a->rival + a->rivals; r++)
+            if (r->feed == s->report.feed)
+                return raise_doubt(t, &t->turn[r->rivalry].excused);
+        return is_echo ? t->to.on_doubt(t->to.arg, kept, s->report) : 0;
+    }
+    const int64_t i = known < FEEDS_MAX ? names_get(&t->pairs, 0, pair, sizeof pair) : -E2BIG;
+
+    if (i < 0 || !ALLOC_GROW(t->vote, t->votes_room, t->pairs.n))
+        return i < 0 ? (int)i : -ENOMEM;
+    if (i == known)
+        t->vote[i] = (struct vote){ 0 };
+    t->vote[i].lead += is_echo ? 1 : -1;
+    if (is_echo)
+        note_doubt(t, &t->vote[i].echo, kept, s->report);
+    return 0;
+}
+
+int twins_look_up(struct twins *t, const struct sale *s)
+{
+    const uint64_t ns = s->report.ns;
+    const struct times around = times_widened((struct times){ ns, ns + 1 }, FEEDS_ECHO_NS);
+    int e = 0;
+
+    if (s->id == 0 || s->is_void)
+        return 0;
+    for (uint64_t day = around.from_ns / FEEDS_DAY_NS; day <= around.to_ns / FEEDS_DAY_NS; day++) {
+        uint32_t link = *bucket_of(t, s->id, day);
+
+        for (unsigned i = 0; e == 0 && link > 0 && i < CHAIN_MAX; i++) {
+            const struct kept_id *k = &t->kept[link - 1];
+
+            link = k->previous;
+            if (k->id == s->id && times_have(around, k->ns) &&
+                MAX(ns, k->ns) - MIN(ns, k->ns) >= FEEDS_NEAR_NS &&
+                t->feeds->at[k->feed].source != feed_of(t, s)->source &&
+                may_share_venue(t, k->venue, s->venue))
+                e = meet(t, k, s);
+        }
+    }
+    return e;
+}
+
+void twins_end_round(struct twins *t)
+{
+    free(t->kept_bucket);
+    t->kept_bucket = NULL;
+    t->kept_n = 0;
+}
+
+/* A vote counts only if all ids of the feed were kept. */
+int twins_end_search(struct twins *t)
+{
+    int e = 0;
+
+    for (struct vote *v = t->vote; e == 0 && v < t->vote + t->pairs.n; v++)
+        if (v->lead >= 0 || !times_have_day(t->to.judged, v->echo.one.ns))
+            e = raise_doubt(t, &v->echo);
+    return e;
 }
