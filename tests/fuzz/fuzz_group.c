@@ -44,7 +44,7 @@ static int since(void *arg, uint64_t time_ns, uint64_t *ret_index)
 static void expiry(void *arg, struct expiry *ret) { *ret = (struct expiry){ .first = 1 }; }
 static uint64_t one(void *arg) { return 1; }
 static uint64_t last(void *arg) { return RECORDS; }
-static int no_risk(void *arg, uint64_t index, struct risk **ret) { return -EAGAIN; }
+static int no_risk(void *arg, uint64_t index, struct risk_lookup **ret) { return -EAGAIN; }
 static const char *(*no_names(void *arg))(unsigned type) { return NULL; }
 
 static const struct record_source source = { .get = get,

@@ -176,7 +176,7 @@ static int fake_since(void *arg, uint64_t time_ns, uint64_t *ret)
     return 0;
 }
 
-static int fake_risk(void *arg, uint64_t index, struct risk **ret) { return -ENOENT; }
+static int fake_risk(void *arg, uint64_t index, struct risk_lookup **ret) { return -ENOENT; }
 
 static void fake_expiry(void *arg, struct expiry *ret)
 {

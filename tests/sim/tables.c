@@ -53,18 +53,19 @@ static int take_unknown(struct risk_lookup *l, const struct log_record *record, 
 static void close_unknown(struct risk_lookup *l) {}
 
 WRAP(scores_open);
-int __wrap_scores_open(struct risk **ret, const struct scores_log *log, uint64_t index)
+int __wrap_scores_open(struct risk_lookup **ret, const struct scores_log *log, uint64_t index)
 {
     static struct risk_lookup unknown = { take_unknown, close_unknown };
 
-    return risk_open_lookup(ret, index, &unknown);
+    *ret = &unknown;
+    return 0;
 }
 
 WRAP(state_log_origin);
 uint64_t __wrap_state_log_origin(int dir) { return 1; }
 
 WRAP(scores_hold);
-struct risk *__wrap_scores_hold(const struct risk *lookup) { return NULL; }
+struct risk_lookup *__wrap_scores_hold(const struct risk_lookup *lookup) { return NULL; }
 
 /* --- the nodes -------------------------------------------------------------------------------- */
 

@@ -560,7 +560,7 @@ static _Atomic uint64_t committed = UINT64_MAX;
 
 static uint64_t committed_now(void *arg) { return committed; }
 
-static int open_scores(struct risk **ret, const struct event_history *h, uint64_t index)
+static int open_scores(struct risk_lookup **ret, const struct event_history *h, uint64_t index)
 {
     return scores_open(ret, &(struct scores_log){ h->fd, 0, committed_now, NULL }, index);
 }
@@ -569,7 +569,8 @@ static int open_scores(struct risk **ret, const struct event_history *h, uint64_
 static void *follow(void *arg)
 {
     struct follower *f = arg;
-    struct risk *own = NULL, *lookup = NULL;
+    struct risk_lookup *lookup = NULL;
+    struct risk *own = NULL;
 
     f->wrong = risk_open(&own, 1, NULL) < 0 || open_scores(&lookup, f->h, f->from) < 0;
     for (size_t i = 0; i <= f->h->list.n && f->wrong == 0; i++) {
@@ -587,13 +588,14 @@ static void *follow(void *arg)
             f->wrong += risk_take(own, &record, payload, a) < 0;
             if (record.index < f->from)
                 continue;
-            f->wrong += risk_take(lookup, &record, payload, b) < 0 || memcmp(a, b, sizeof a) != 0;
+            f->wrong +=
+                lookup->take(lookup, &record, payload, b) < 0 || memcmp(a, b, sizeof a) != 0;
             f->records++;
         }
         sealed_walk_close(&w);
     }
     risk_close(own);
-    risk_close(lookup);
+    risk_lookup_close(&lookup);
     return NULL;
 }
 
@@ -605,7 +607,7 @@ static void scores_of_uncommitted_records_are_not_read_ahead(void **state)
     struct log_record record;
     struct sealed_walk w;
     const void *payload;
-    struct risk *lookup;
+    struct risk_lookup *lookup;
     uint64_t offset;
 
     event_history_write_open(h, 12, 5000, 50);
@@ -614,13 +616,13 @@ static void scores_of_uncommitted_records_are_not_read_ahead(void **state)
     assert_int_equal(open_scores(&lookup, h, 1), 0);
     assert_int_equal(sealed_walk_open(&w, h->fd, &h->list.at[0], false), 0);
     assert_int_equal(sealed_walk_next(&w, &record, &payload, &offset), 1);
-    assert_int_equal(risk_take(lookup, &record, payload, scores), 0);
+    assert_int_equal(lookup->take(lookup, &record, payload, scores), 0);
     remove_first_segment(h);
     committed = UINT64_MAX;
     assert_int_equal(sealed_walk_next(&w, &record, &payload, &offset), 1);
-    assert_int_equal(risk_take(lookup, &record, payload, scores), -ENOENT);
+    assert_int_equal(lookup->take(lookup, &record, payload, scores), -ENOENT);
     sealed_walk_close(&w);
-    risk_close(lookup);
+    risk_lookup_close(&lookup);
 }
 
 static void readers_at_any_places_share_the_right_scores(void **state)
@@ -628,7 +630,7 @@ static void readers_at_any_places_share_the_right_scores(void **state)
     struct event_history *h = *state;
     struct sample_random r = { 4 };
     struct follower f[6];
-    struct risk *held;
+    struct risk_lookup *held;
 
     event_history_write_open(h, 12, 20000, 50);
     assert_true(h->list.n > SCORES_WITHOUT_MAX);
@@ -648,7 +650,7 @@ static void readers_at_any_places_share_the_right_scores(void **state)
             assert_int_equal(f[i].from + f[i].records - 1, h->at[h->n - 1].index);
         }
     }
-    risk_close(held);
+    risk_lookup_close(&held);
 }
 
 static void extract(const struct event_history *h, const char *archive, const char *files)

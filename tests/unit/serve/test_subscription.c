@@ -20,6 +20,7 @@
 #include "base/protobuf/wire.h"
 #include "cluster/cluster.h"
 #include "serve/subscribe/subscription.h"
+#include "tests/lib/replayed_scores.h"
 #include "tests/lib/sample.h"
 #include "tests/lib/test_block.h"
 
@@ -98,16 +99,12 @@ static int fake_epoch_end(void *arg, uint64_t epoch, uint64_t later, struct epoc
     return 0;
 }
 
-/* The indexes have the state at the end of each segment, here of 8 records. */
-static int fake_risk(void *arg, uint64_t index, struct risk **ret)
+static int fake_risk(void *arg, uint64_t index, struct risk_lookup **ret)
 {
-    static uint8_t score[BLOCK_EVENTS_MAX];
+    static struct replayed_scores scores = { { replayed_scores_take, replayed_scores_close },
+                                             fake.record };
 
-    (void)arg;
-    assert_int_equal(risk_open(ret, 1, NULL), 0);
-    for (uint64_t i = 1; i < index - (index - 1) % 8; i++)
-        assert_int_equal(risk_take(*ret, &fake.record[i]->record, fake.record[i]->payload, score),
-                         0);
+    *ret = &scores.lookup;
     return 0;
 }
 

@@ -87,11 +87,12 @@ static int no_scores(struct risk_lookup *l, const struct log_record *record, con
 
 static void keep_lookup(struct risk_lookup *l) {}
 
-static int log_risk(void *arg, uint64_t index, struct risk **ret)
+static int log_risk(void *arg, uint64_t index, struct risk_lookup **ret)
 {
     static struct risk_lookup lookup = { no_scores, keep_lookup };
 
-    return risk_open_lookup(ret, index, &lookup);
+    *ret = &lookup;
+    return 0;
 }
 
 static const struct record_source source = { .get = log_get,

@@ -376,16 +376,13 @@ static void pass_hole(struct scanner *s, const struct tiers_hole *hole)
     }
 }
 
-/* Returns 0, also when it has only read a record for the risk scores of the next ones, and 1
- * while the record is fetched from the archive. Places do not move past entries of the rules, or
- * else each report would be the reason for the next one. */
+/* Returns 0, or 1 while the record is fetched from the archive. Places do not move past entries of
+ * the rules, or else each report would be the reason for the next one. */
 static int scan_record(struct scanner *s, struct cursor *c, uint64_t last)
 {
     struct follower *f = &c->follower;
     int e = follower_read(f, &c->log);
 
-    if (e == FOLLOWER_CATCHES_UP)
-        return 0;
     if (e == FOLLOWER_WAITS)
         return 1;
     if (e == -EREMOTEIO && tiers_hole_at(f->next) != NULL) {

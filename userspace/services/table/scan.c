@@ -205,7 +205,7 @@ static int read_record(struct scan *s, struct scan_context *c)
         return fail_to_read(s, c, e, &fault);
     }
     if (e != FOLLOWER_READ)
-        return e == FOLLOWER_CATCHES_UP;
+        return 0;
     e = f->record.type == LOG_EVENTS ? take_events(s, c) : 0;
     if (e < 0)
         return e;

@@ -13,7 +13,6 @@
 #include "cluster/failover/orphan.h"
 #include "cluster/freshness.h"
 #include "cluster/read/recent.h"
-#include "query/index/risk/follow.h"
 #include "query/index/scores.h"
 #include "query/index/summary.h"
 #include "store/state/positions.h"
@@ -45,7 +44,7 @@ struct committed {
     uint64_t paused_index, paused_ns; /* for which record try_get() has paused last, and when */
     uint32_t chance;
     /* Keeps the shared risk scores for a while, for readers that close theirs and come again. */
-    struct risk *scores;
+    struct risk_lookup *scores;
     uint64_t scores_until_ns;
     const char *(*(*type_names)(void *arg))(unsigned type);
     void *type_names_arg;
@@ -60,8 +59,7 @@ static void close_places(struct committed *c)
         free(c->place[i].copy);
         c->place[i] = (struct place){ .reader = NULL };
     }
-    risk_close(c->scores);
-    c->scores = NULL;
+    risk_lookup_close(&c->scores);
 }
 
 int committed_open(struct committed **ret, struct cluster *cluster, struct store *store,
@@ -124,10 +122,8 @@ void committed_rest(struct committed *c)
             log_reader_rest(c->place[i].reader);
         c->rest_ns = now_ns + NS_PER_S;
     }
-    if (c->scores != NULL && now_ns >= c->scores_until_ns) {
-        risk_close(c->scores);
-        c->scores = NULL;
-    }
+    if (now_ns >= c->scores_until_ns)
+        risk_lookup_close(&c->scores);
 }
 
 /* One that is at this record or right before it; or else an unused one, or any. (With the one that
@@ -532,7 +528,7 @@ static uint64_t source_history(void *arg)
 
 static uint64_t commit_index_of(void *cluster) { return cluster_commit_index(cluster); }
 
-static int source_risk(void *arg, uint64_t index, struct risk **ret)
+static int source_risk(void *arg, uint64_t index, struct risk_lookup **ret)
 {
     struct committed *c = arg;
     int dir = open(c->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC), e;
@@ -544,7 +540,7 @@ static int source_risk(void *arg, uint64_t index, struct risk **ret)
         index);
     close(dir);
     if (e == 0) {
-        risk_close(c->scores);
+        risk_lookup_close(&c->scores);
         c->scores = scores_hold(*ret);
         c->scores_until_ns = clock_monotonic_ns() + SCORES_KEPT_NS;
     }
@@ -554,15 +550,16 @@ static int source_risk(void *arg, uint64_t index, struct risk **ret)
 int committed_add_risk(struct committed *c, const struct log_record *record, const void *payload,
                        struct event_out *event)
 {
-    struct risk_follow scores = { .risk = NULL };
+    struct risk_lookup *lookup = NULL;
+    uint8_t score[BLOCK_EVENTS_MAX];
     int e;
 
     if (record->type != LOG_EVENTS)
         return 0;
-    e = source_risk(c, record->index, &scores.risk) ?: risk_follow_take(&scores, record, payload);
-    if (e == 0)
-        risk_follow_add(&scores, event);
-    risk_close(scores.risk);
+    e = source_risk(c, record->index, &lookup) ?: lookup->take(lookup, record, payload, score);
+    if (e == 0 && score[event->slot] != RISK_UNKNOWN)
+        event_out_add_risk(event, score[event->slot]);
+    risk_lookup_close(&lookup);
     return e;
 }
 

@@ -13,14 +13,14 @@
 static void end_scout(struct follower *f)
 {
     if (f->scout != NULL)
-        risk_follow_begin(&f->scout->risk, NULL);
+        risk_lookup_close(&f->scout->risk);
     free(f->scout);
     f->scout = NULL;
 }
 
 void follower_fini(struct follower *f)
 {
-    risk_follow_begin(&f->risk, NULL);
+    risk_lookup_close(&f->risk);
     end_scout(f);
 }
 
@@ -31,7 +31,7 @@ void follower_seek(struct follower *f, const struct record_source *log, uint64_t
     const uint64_t history = log->history(log->arg);
 
     if (f->next != index || f->history != history)
-        risk_follow_begin(&f->risk, NULL);
+        risk_lookup_close(&f->risk);
     f->history = history;
     f->at = (struct ingestion_id){ 0 };
     f->start = f->next = index;
@@ -44,37 +44,33 @@ void follower_seek(struct follower *f, const struct record_source *log, uint64_t
 
 int follower_open_risk(struct follower *f, const struct record_source *log)
 {
-    struct risk *risk;
-    int e;
-
-    if (f->risk.risk != NULL)
+    if (f->risk != NULL)
         return 0;
-    e = log->risk(log->arg, f->next, &risk);
-    if (e == 0)
-        risk_follow_begin(&f->risk, risk);
-    return e;
+    f->scored = 0;
+    return log->risk(log->arg, f->next, &f->risk);
 }
 
 int follower_read(struct follower *f, const struct record_source *log)
 {
-    int e = (log->try_get != NULL ? log->try_get : log->get)(
-        log->arg, risk_follow_next(&f->risk, f->next), &f->record, &f->payload);
+    int e = (log->try_get != NULL ? log->try_get : log->get)(log->arg, f->next, &f->record,
+                                                             &f->payload);
 
     if (log->history(log->arg) != f->history)
         return -ESTALE;
     if (e == -EAGAIN || e == -EINPROGRESS)
         return e == -EAGAIN ? 0 : FOLLOWER_WAITS;
-    if (e == 0)
-        e = risk_follow_take(&f->risk, &f->record, f->payload);
-    if (e == 0 && f->record.index == f->next && f->record.type == LOG_EVENTS &&
+    if (e == 0 && f->risk != NULL && f->scored != f->next)
+        e = f->risk->take(f->risk, &f->record, f->payload, f->score);
+    if (e == 0 && f->record.type == LOG_EVENTS &&
         block_view(&f->view, f->payload, f->record.payload_bytes) < 0)
         e = -EBADMSG;
     if (e < 0) {
-        risk_follow_begin(&f->risk, NULL);
+        risk_lookup_close(&f->risk);
         return e;
     }
-    assert(f->record.index <= f->next);
-    return f->record.index == f->next ? FOLLOWER_READ : FOLLOWER_CATCHES_UP;
+    assert(f->record.index == f->next);
+    f->scored = f->next;
+    return FOLLOWER_READ;
 }
 
 static bool is_seen(const struct follower *f, const struct expiry *x, uint32_t slot)
@@ -89,7 +85,9 @@ bool follower_has_expired(const struct follower *f, uint32_t slot)
 
 void follower_add_risk(const struct follower *f, struct event_out *event)
 {
-    risk_follow_add(&f->risk, event);
+    assert(f->risk == NULL || f->scored == event->index);
+    if (f->risk != NULL && f->score[event->slot] != RISK_UNKNOWN)
+        event_out_add_risk(event, f->score[event->slot]);
 }
 
 void follower_pass(struct follower *f)
@@ -260,7 +258,7 @@ static enum follow_code check_beginning(struct follower *f, const struct record_
 #endif
     f->next = f->expiry.first;
     f->next_slot = 0;
-    risk_follow_begin(&f->risk, NULL);
+    risk_lookup_close(&f->risk);
     return prepare_risk(f, log, ret_fault);
 }
 
@@ -415,8 +413,6 @@ static enum follow_code run_records(struct follower *f, const struct record_sour
         if (e == FOLLOWER_WAITS)
             break;
         bytes += f->record.payload_bytes;
-        if (e == FOLLOWER_CATCHES_UP)
-            continue;
         e = f->record.type == LOG_EVENTS ? offer_record(f, log, to) : pass_other_record(f);
         if (e == PATTERN_OUTDATED) {
             *ret_fault =

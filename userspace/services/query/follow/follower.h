@@ -11,7 +11,7 @@
  *
  * Thread:  one at a time, and so for the source that it is given.
  * Memory:  5 KiB, which the caller zeroes before the first use; with risk scores, that of
- *          query/index/risk/risk.h. Twice as much while it passes expired events.
+ *          query/index/scores.h. Twice as much while it passes expired events.
  * Errors:  a struct follow_fault. The follower has to be started again after one.
  */
 #ifndef SLUICE_STORE_FOLLOW_FOLLOWER_H
@@ -20,7 +20,6 @@
 #include <errno.h>
 
 #include "query/follow/position.h"
-#include "query/index/risk/follow.h"
 
 #define FOLLOWER_BYTES_PER_RECORD (64u << 10) /* a run's budget of payload */
 
@@ -54,7 +53,9 @@ struct follower {
     uint64_t awaited_last; /* the log's last record at that time, since a later one may undo it */
     struct expiry expiry;
     struct expiry known; /* the reader does not expect the events that had expired by this one */
-    struct risk_follow risk;
+    struct risk_lookup *risk; /* NULL: no scores are wanted */
+    uint64_t scored;          /* the record that has these scores; 0: none */
+    uint8_t score[BLOCK_EVENTS_MAX];
     /* After FOLLOW_EXPIRED, the next one is put off to the last record with wanted events that have
      * expired. A second follower looks ahead for it. */
     struct follower *scout; /* NULL: it has finished, or there is none */
@@ -138,10 +139,10 @@ void follower_seek(struct follower *f, const struct record_source *log, uint64_t
 /* Prepares the risk scores, unless that is done. Returns 0 or the error of record_source.risk(). */
 int follower_open_risk(struct follower *f, const struct record_source *log);
 
-enum { FOLLOWER_READ = 1, FOLLOWER_CATCHES_UP = 2, FOLLOWER_WAITS = 3 };
-/* Reads record f->next, and returns FOLLOWER_READ. FOLLOWER_CATCHES_UP: it has only read an earlier
- * record, for the risk scores. FOLLOWER_WAITS: the record is being fetched from the archive. 0: the
- * record is not committed yet. -ESTALE: the log was cut. Other errors are those of the source. */
+enum { FOLLOWER_READ = 1, FOLLOWER_WAITS = 2 };
+/* Reads record f->next, and returns FOLLOWER_READ. FOLLOWER_WAITS: the record is being fetched
+ * from the archive. 0: the record is not committed yet. -ESTALE: the log was cut. Other errors are
+ * those of the source. */
 int follower_read(struct follower *f, const struct record_source *log);
 /* These two are about an event of the record that was read. */
 bool follower_has_expired(const struct follower *f, uint32_t slot);

@@ -188,7 +188,7 @@ static enum outcome search(struct recall *r, const struct record_source *log,
         if (e < 0)
             return SEARCH_HAS_FAILED;
         bytes += s->record.payload_bytes;
-        outcome = e == FOLLOWER_READ ? look_at_record(r, to) : GOES_ON;
+        outcome = look_at_record(r, to);
     }
     return outcome;
 }

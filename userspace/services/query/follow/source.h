@@ -17,7 +17,7 @@
 #include "proto/wire.pb.h"
 #include "store/event_out.h"
 #include "store/expiry.h"
-#include "query/index/risk/risk.h"
+#include "query/index/scores.h"
 
 /* A pack's stub gives these facts about each of its records. */
 struct record_outline {
@@ -47,8 +47,8 @@ struct record_source {
     uint64_t (*last)(void *arg); /* any thread */
     /* The number changes when committed records may have been removed. Any thread. */
     uint64_t (*history)(void *arg);
-    /* Opens the risk scores for a reader that begins at this record (query/index/risk/follow.h). */
-    int (*risk)(void *arg, uint64_t index, struct risk **ret);
+    /* Opens the risk scores for a reader that begins at this record. */
+    int (*risk)(void *arg, uint64_t index, struct risk_lookup **ret);
     /* Names the users' own types on this thread, for patterns. */
     const char *(*(*type_names)(void *arg))(unsigned type);
 

@@ -161,7 +161,6 @@ int index_build_add(struct index_build *b, const struct log_record *record, cons
 int index_build_add_scoring(struct index_build *b, const struct log_record *record,
                             const void *payload, uint64_t offset, struct risk *risk)
 {
-    assert(risk_lookup_of(risk) == NULL);
     return take_record(b, record, payload, offset, risk, NULL)
                ?: risk_take(risk, record, payload, NULL);
 }

@@ -403,8 +403,7 @@ static void on_close(struct risk_lookup *lookup)
 {
     struct reader *r = (struct reader *)lookup;
 
-    if (r->shared != NULL)
-        put_shared(r->shared);
+    put_shared(r->shared);
     window_fini(&r->window);
     free(r);
 }
@@ -425,33 +424,28 @@ static int check_indexes(int dir, uint64_t index)
     return without > SCORES_WITHOUT_MAX ? -EAGAIN : 0;
 }
 
-static int open_reader(struct risk **ret, const struct scores_log *log, uint64_t index)
+static int open_reader(struct risk_lookup **ret, const struct scores_log *log)
 {
     struct reader *r = calloc(1, sizeof *r);
-    int e;
+    const int e = r != NULL ? get_shared(&r->shared, log) : -ENOMEM;
 
-    if (r == NULL)
-        return -ENOMEM;
+    if (e < 0) {
+        free(r);
+        return e;
+    }
     r->lookup = (struct risk_lookup){ .take = on_take, .close = on_close };
-    e = get_shared(&r->shared, log);
-    if (e == 0)
-        e = risk_open_lookup(ret, index, &r->lookup);
-    if (e < 0)
-        on_close(&r->lookup);
-    return e;
+    *ret = &r->lookup;
+    return 0;
 }
 
-int scores_open(struct risk **ret, const struct scores_log *log, uint64_t index)
+int scores_open(struct risk_lookup **ret, const struct scores_log *log, uint64_t index)
 {
-    int e = check_indexes(log->dir, index);
-
-    return e < 0 ? e : open_reader(ret, log, index);
+    return check_indexes(log->dir, index) ?: open_reader(ret, log);
 }
 
-struct risk *scores_hold(const struct risk *lookup)
+struct risk_lookup *scores_hold(const struct risk_lookup *lookup)
 {
-    const struct shared *h = ((const struct reader *)risk_lookup_of(lookup))->shared;
-    struct risk *other;
+    struct risk_lookup *other;
 
-    return open_reader(&other, &h->log, risk_next(lookup)) == 0 ? other : NULL;
+    return open_reader(&other, &((const struct reader *)lookup)->shared->log) == 0 ? other : NULL;
 }

@@ -30,8 +30,7 @@ struct known {
 };
 
 struct risk {
-    struct risk_lookup *lookup; /* if it is set, only `next` is used besides */
-    struct settings settings;   /* only those of the risk score */
+    struct settings settings; /* only those of the risk score */
     struct risk_weights weights;
     bool begun_late; /* the log's beginning is missing, and RISK_BEGUN_EVENTS have not come yet */
     bool placed;     /* the digest is set; otherwise no record was taken yet */
@@ -229,26 +228,10 @@ int risk_open(struct risk **ret, uint64_t next, const struct settings *settings)
     return 0;
 }
 
-int risk_open_lookup(struct risk **ret, uint64_t next, struct risk_lookup *lookup)
-{
-    struct risk *r = calloc(1, sizeof *r);
-
-    if (r == NULL)
-        return -ENOMEM;
-    r->lookup = lookup;
-    r->next = next;
-    *ret = r;
-    return 0;
-}
-
-struct risk_lookup *risk_lookup_of(const struct risk *r) { return r->lookup; }
-
 void risk_close(struct risk *r)
 {
     if (r == NULL)
         return;
-    if (r->lookup != NULL)
-        r->lookup->close(r->lookup);
     free(r->at);
     free(r->slot);
     free(r);
@@ -374,10 +357,6 @@ int risk_take(struct risk *r, const struct log_record *record, const void *paylo
 {
     int e = 0;
 
-    if (r->lookup != NULL) {
-        r->next = record->index + 1;
-        return r->lookup->take(r->lookup, record, payload, scores);
-    }
     assert(record->index == r->next);
     r->segment_bytes += LOG_ALIGN + record->payload_bytes / LOG_ALIGN * LOG_ALIGN;
     if (record->type == LOG_EVENTS && scores != NULL)
@@ -460,7 +439,6 @@ static int save(const struct risk *r, uint64_t since, uint8_t **ret, size_t *ret
     uint8_t *data, *to;
     uint32_t n = 0;
 
-    assert(r->lookup == NULL);
     for (uint32_t i = 0; i < r->n; i++)
         n += r->at[i].used >= since;
     if (n >= CHECKED_SYMBOLS && budget_check(n * sizeof *r->at / 2) < 0)

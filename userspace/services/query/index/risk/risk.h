@@ -40,26 +40,14 @@ struct risk;
  * that place; NULL: the defaults. */
 int risk_open(struct risk **ret, uint64_t next, const struct settings *settings);
 
-/* Scores that are computed elsewhere, for any record. */
-struct risk_lookup {
-    int (*take)(struct risk_lookup *l, const struct log_record *record, const void *payload,
-                uint8_t *scores);
-    void (*close)(struct risk_lookup *l);
-};
-
-/* Opens one without a state of its own, which passes risk_take() on. It takes records in any order,
- * may be asked again after an error, and cannot be saved. On success it owns the lookup. */
-int risk_open_lookup(struct risk **ret, uint64_t next, struct risk_lookup *lookup);
-struct risk_lookup *risk_lookup_of(const struct risk *r); /* NULL: it has a state */
-
 void risk_close(struct risk *r); /* safe on NULL */
 
 /* Takes the next record, and returns the scores of its events, if it has some. scores: has room for
  * BLOCK_EVENTS_MAX. */
 int risk_take(struct risk *r, const struct log_record *record, const void *payload,
               uint8_t *scores);
-/* For a caller that reads the events' fields anyway: it gives them to a state of its own one by
- * one, and then their record to risk_take(), with scores NULL. Returns the score, or -ENOMEM. */
+/* For a caller that reads the events' fields anyway: it gives them to the state one by one,
+ * and then their record to risk_take(), with scores NULL. Returns the score, or -ENOMEM. */
 struct index_fields;
 struct block_view;
 int risk_take_event(struct risk *r, const struct block_view *view, uint32_t slot,
