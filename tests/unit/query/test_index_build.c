@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "base/protobuf/wire.h"
+#include "query/index/build_private.h"
 #include "query/index/format/fields.h"
-#include "query/index/order.h"
 #include "tests/lib/sample.h"
 
 #define EVENTS_MAX 300u

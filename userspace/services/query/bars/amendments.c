@@ -49,6 +49,7 @@ struct finding {
     unsigned hash_shift;
     uint32_t *open; /* the numbers of the amendments that the current step looks for */
     uint32_t opens, steps;
+    bool may_read; /* of amendments_may_correct() */
 };
 
 static int compare_moments(const struct moment *a, const struct moment *b)
@@ -579,22 +580,16 @@ int amendments_within(struct parts *p, const struct query *q, struct query_resul
     return find(p, q, 0, result, ret);
 }
 
-struct probe {
-    struct finding finding;
-    bool may_read;
-};
-
 static int find_correction(void *arg, struct run *r)
 {
-    struct probe *probe = arg;
-    struct finding *f = &probe->finding;
+    struct finding *f = arg;
     struct part_list segments;
     int e = search_segments(r, PART_HAS_AMENDMENTS, &segments);
 
     for (size_t i = 0; e == 0 && i < segments.n; i++) {
         drop_collected(f);
         e = collect_segment(f, r, segments.at[i],
-                            probe->may_read && segments.at[i]->segment.tier < SEALED_COLD);
+                            f->may_read && segments.at[i]->segment.tier < SEALED_COLD);
         for (uint32_t k = 0; e == 0 && k < f->n; k++)
             e = f->at[k].noted->at.rank == RANK_CORRECTION;
     }
@@ -604,15 +599,16 @@ static int find_correction(void *arg, struct run *r)
 
 bool amendments_may_correct(struct parts *p, const struct query *q, bool may_read)
 {
-    struct probe probe = { .may_read = may_read };
+    struct finding f;
     struct query_result result = { 0 };
     const struct tiers_hole *hole = NULL; /* the answer may end before it needs that pack */
 
-    finding_init(&probe.finding, q, AMENDMENTS_WINDOW_NS);
-    probe.finding.query.hole = &hole;
-    const int e = run_query(p, &probe.finding.query, &result, find_correction, &probe);
+    finding_init(&f, q, AMENDMENTS_WINDOW_NS);
+    f.query.hole = &hole;
+    f.may_read = may_read;
+    const int e = run_query(p, &f.query, &result, find_correction, &f);
 
-    finding_fini(&probe.finding);
+    finding_fini(&f);
     return e != 0;
 }
 

@@ -234,14 +234,6 @@ int making_run(struct making *m, const struct query *q, int (*work)(struct makin
     return run_result(&m->run, e) ?: m->result->late || m->result->full;
 }
 
-int making_events(struct making *m, struct query *q,
-                  int (*each)(void *arg, const struct event_out *event), void *arg)
-{
-    struct query_reader to = { .each = each, .arg = arg, .fields = UINT32_MAX };
-
-    return search_read(NULL, m->parts, q, &to, m->result);
-}
-
 static int contents_of_index(struct run *r, struct part *part)
 {
     struct opened o;

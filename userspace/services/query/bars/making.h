@@ -226,9 +226,6 @@ int making_look_at_clock(const struct making *m);
 /* Calls work() with m->run for the query, and again if the log's files have changed meanwhile. */
 int making_run(struct making *m, const struct query *q, int (*work)(struct making *m, void *arg),
                void *arg);
-/* As query_events(), within the limits that are left. */
-int making_events(struct making *m, struct query *q,
-                  int (*each)(void *arg, const struct event_out *event), void *arg);
 /* Could the part of this run have such events? Returns 1, 0 or an error. */
 int making_part_has(struct run *r, struct part *part, enum part_contents what);
 /* May the query's time have stored bars? The parts remember that, so this rarely opens a file. */

@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "base/text_fault.h"
+#include "query/bars/search.h"
 #include "query/bars/ticks.h"
 
 /* Returns the calendar that lists this venue, or NULL. */
@@ -90,11 +91,12 @@ static int check_event(void *arg, const struct event_out *event)
  * Its answer would be empty instead of refused. */
 int venues_check_eve(struct making *m)
 {
+    struct query_reader to = { .each = check_event, .arg = m, .fields = UINT32_MAX };
     struct query q = m->query;
 
     if (!making_needs_venues(m) || m->asked.from_date == 0 || m->set.n > 0)
         return 0;
     q.from_ns = ((uint64_t)m->asked.from_date * PERIODS_DAY_S - DATES_EAST_S_MAX) * NS_PER_S;
     q.to_ns = m->from_ns;
-    return making_events(m, &q, check_event, m);
+    return search_read(NULL, m->parts, &q, &to, m->result);
 }

@@ -65,6 +65,55 @@ static int take(struct groups *g, enum query_group group, uint64_t minute, uint8
     return add(g, group == GROUP_TYPE ? type : 0, "", 0, n);
 }
 
+static int by_minute(const void *a, const void *b)
+{
+    const struct query_count *x = a, *y = b;
+
+    return COMPARE(x->minute, y->minute);
+}
+
+static int by_events(const void *a, const void *b)
+{
+    const struct query_count *x = a, *y = b;
+
+    return COMPARE(y->events, x->events) ?: COMPARE(x->type, y->type)
+        ?: strcmp(x->name.text, y->name.text);
+}
+
+/* Lists the groups, and after them one without events. */
+static int give(const struct groups *g, enum query_group group, struct query_count **ret_groups,
+                size_t *ret_n, struct query_result *result)
+{
+    struct query_count *groups = calloc(g->names.n + 1, sizeof *groups);
+    size_t n = 0;
+
+    if (groups == NULL)
+        return -ENOMEM;
+    result->events = 0;
+    for (uint32_t i = 0; i < g->names.n; i++) {
+        const struct name *name = &g->names.at[i];
+
+        if (g->events[i] == 0)
+            continue;
+        result->events += groups[n].events = g->events[i];
+        groups[n].type = name->tag;
+        if (group == GROUP_MINUTE)
+            memcpy(&groups[n].minute, name->text, sizeof groups[n].minute);
+        else
+            memcpy(groups[n].name.text, name->text, name->bytes);
+        n++;
+    }
+    qsort(groups, n, sizeof *groups, group == GROUP_MINUTE ? by_minute : by_events);
+    *ret_groups = groups;
+    *ret_n = n;
+    return 0;
+}
+
+static int take_count(struct groups *g, enum query_group group, const struct query_count *c)
+{
+    return take(g, group, c->minute, c->type, c->name.text, strlen(c->name.text), c->events);
+}
+
 /* --- groups by a field ------------------------------------------------------------------------ */
 
 static int add_value(struct counting *c, struct body_node node, uint64_t n)
@@ -255,37 +304,25 @@ static int count_totals(struct counting *c)
 
 /* --- a part with withdrawn events ------------------------------------------------------------- */
 
-static void groups_free(void *groups)
-{
-    groups_fini(groups);
-    free(groups);
-}
-
 /* Counts whole minutes of a part into groups of their own, and adds those to the cache. */
 static int cache_counts(struct counting *c, struct unpacked_key key, struct unpacked **ret)
 {
     const struct groups all = c->groups;
-    struct groups *own = malloc(sizeof *own);
+    struct query_count *own;
+    size_t n;
     int e;
 
-    if (own == NULL)
-        return -ENOMEM;
     c->groups = (struct groups){ 0 };
     e = c->part->dividing_n == 0
             ? count_totals(c)
             : run_scan_range(c->run, &(struct aggregate){ .arg = c, .add_stripes = count_stripes },
                              c->part->part, c->minutes.from_ns, c->minutes.to_ns);
-    *own = c->groups;
+    e = e ?: give(&c->groups, c->group, &own, &n, &(struct query_result){ 0 });
+    groups_fini(&c->groups);
     c->groups = all;
-    if (e != 0) {
-        groups_free(own);
+    if (e != 0)
         return e;
-    }
-    *ret = unpacked_add(key, own,
-                        own->names.room * sizeof *own->names.at +
-                            own->names.slots * sizeof *own->names.slot +
-                            own->room * sizeof *own->events,
-                        groups_free);
+    *ret = unpacked_add(key, own, (n + 1) * sizeof *own, free);
     return *ret != NULL ? 0 : -ENOMEM;
 }
 
@@ -295,13 +332,11 @@ static int count_cached(struct counting *c)
         opened_key(c->part, c->run->query, c->minutes, UNPACKED_VISIBLE_COUNTS, c->group);
     struct unpacked *cached = unpacked_get(key);
     int e = cached == NULL ? cache_counts(c, key, &cached) : 0;
-    const struct groups *g = e == 0 ? cached->data : NULL;
 
-    for (uint32_t i = 0; e == 0 && i < g->names.n; i++) {
-        const struct name *name = &g->names.at[i];
-
-        e = add(&c->groups, name->tag, name->text, name->bytes, g->events[i]);
-    }
+    if (e != 0)
+        return e;
+    for (const struct query_count *n = cached->data; e == 0 && n->events > 0; n++)
+        e = take_count(&c->groups, c->group, n);
     unpacked_put(cached);
     return e;
 }
@@ -328,49 +363,6 @@ static int totals_suffice(void *arg, const struct opened *o, bool *ret)
 }
 
 /* --- the whole -------------------------------------------------------------------------------- */
-
-static int by_minute(const void *a, const void *b)
-{
-    const struct query_count *x = a, *y = b;
-
-    return COMPARE(x->minute, y->minute);
-}
-
-static int by_events(const void *a, const void *b)
-{
-    const struct query_count *x = a, *y = b;
-
-    return COMPARE(y->events, x->events) ?: COMPARE(x->type, y->type)
-        ?: strcmp(x->name.text, y->name.text);
-}
-
-static int give(const struct groups *g, enum query_group group, struct query_count **ret_groups,
-                size_t *ret_n, struct query_result *result)
-{
-    struct query_count *groups = calloc(g->names.n + 1, sizeof *groups);
-    size_t n = 0;
-
-    if (groups == NULL)
-        return -ENOMEM;
-    result->events = 0;
-    for (uint32_t i = 0; i < g->names.n; i++) {
-        const struct name *name = &g->names.at[i];
-
-        if (g->events[i] == 0)
-            continue;
-        result->events += groups[n].events = g->events[i];
-        groups[n].type = name->tag;
-        if (group == GROUP_MINUTE)
-            memcpy(&groups[n].minute, name->text, sizeof groups[n].minute);
-        else
-            memcpy(groups[n].name.text, name->text, name->bytes);
-        n++;
-    }
-    qsort(groups, n, sizeof *groups, group == GROUP_MINUTE ? by_minute : by_events);
-    *ret_groups = groups;
-    *ret_n = n;
-    return 0;
-}
 
 static int count_all(void *counting, struct run *r)
 {
@@ -430,11 +422,8 @@ int query_counts_add(enum query_group group, const struct query_count *more, siz
     struct groups g = { 0 };
     int e = 0;
 
-    for (size_t i = 0; e == 0 && i < *n + more_n; i++) {
-        const struct query_count *c = i < *n ? &before[i] : &more[i - *n];
-
-        e = take(&g, group, c->minute, c->type, c->name.text, strlen(c->name.text), c->events);
-    }
+    for (size_t i = 0; e == 0 && i < *n + more_n; i++)
+        e = take_count(&g, group, i < *n ? &before[i] : &more[i - *n]);
     e = e ?: give(&g, group, groups, n, result);
     if (e == 0)
         free(before);

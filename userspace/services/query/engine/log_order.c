@@ -24,8 +24,6 @@ struct walk {
     int (*each)(void *arg, const struct event_out *event);
     void *arg;
     struct record_reader records;
-    struct log_record record; /* these two: the one that was read last */
-    struct block_view view;
     uint64_t wanted_next; /* the end of the segment that source_skip() has found wanted */
     struct follower follower;
 };
@@ -34,21 +32,12 @@ struct walk {
 
 static int source_get(void *arg, uint64_t index, struct log_record *ret, const void **ret_payload)
 {
-    struct walk *s = arg;
-    const int e = records_get(&s->records, index, &s->record, ret_payload);
-
-    *ret = s->record;
-    if (e < 0 || ret->type != LOG_EVENTS)
-        return e;
-    return block_view(&s->view, *ret_payload, ret->payload_bytes) == 0 ? 0 : -EILSEQ;
+    return records_get(&((struct walk *)arg)->records, index, ret, ret_payload);
 }
 
-static int source_event(void *arg, uint32_t slot, struct event_out *ret)
+static int source_add_score(void *arg, struct event_out *event)
 {
-    struct walk *s = arg;
-
-    event_out_init(ret, &s->record, &s->view, slot);
-    return records_add_score(&s->records, ret);
+    return records_add_score(&((struct walk *)arg)->records, event);
 }
 
 /* Moves *index to the next record before `next` that may have a wanted event, and returns 1. */
@@ -134,7 +123,7 @@ static struct record_source source_of(struct walk *s)
                                    .last = source_last,
                                    .history = source_history,
                                    .skip = source_skip,
-                                   .event = source_event };
+                                   .add_score = source_add_score };
 }
 
 static void source_close(struct walk *s)
@@ -213,6 +202,8 @@ static int follow(struct walk *s)
     f->expired = result->expired; /* up to the last event of an earlier try */
     while (code == FOLLOW_OK && !f->ended && !result->late && !result->full)
         code = follower_run(f, &log, &receiver, RECORDS_PER_RUN, &result->fault);
+    if (result->fault.error == -EBADMSG) /* a record that is no block */
+        result->fault.error = -EILSEQ;
     if (code == FOLLOW_OK)
         result->expired = f->expired;
     follower_fini(f);

@@ -265,11 +265,9 @@ static enum follow_code check_beginning(struct follower *f, const struct record_
 static int prepare_event(const struct follower *f, const struct record_source *log, uint32_t slot,
                          struct event_out *ret)
 {
-    if (log->event != NULL)
-        return log->event(log->arg, slot, ret);
     event_out_init(ret, &f->record, &f->view, slot);
     follower_add_risk(f, ret);
-    return 0;
+    return log->add_score != NULL ? log->add_score(log->arg, ret) : 0;
 }
 
 static bool may_be_lost(const struct follower *f, const struct record_source *log, uint64_t entry)

@@ -97,8 +97,8 @@ struct record_source {
     /* A source with indexes has these two; otherwise they are NULL. */
     /* Moves *index past the records in which the reader wants nothing. 0 or a negative errno. */
     int (*skip)(void *arg, uint64_t *index);
-    /* Prepares an event of the record that was read last, with its stored risk score. */
-    int (*event)(void *arg, uint32_t slot, struct event_out *ret);
+    /* Adds its stored risk score to an event of the record that was read last. */
+    int (*add_score)(void *arg, struct event_out *event);
 };
 
 /* A source without a running node has no cluster to lag behind. */

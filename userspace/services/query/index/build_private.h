@@ -1,5 +1,5 @@
 /*
- * build_private.h - the state of a build. build.c fills it, and build_write.c reads it.
+ * build_private.h - the state of a build. build.c fills it, and the others write it.
  */
 #ifndef SLUICE_STORE_INDEX_BUILD_PRIVATE_H
 #define SLUICE_STORE_INDEX_BUILD_PRIVATE_H
@@ -7,10 +7,27 @@
 #include "query/index/build.h"
 #include "query/index/format/names.h"
 #include "query/index/format/pages.h"
-#include "query/index/item.h"
 
 #define BUILD_HINTS 4096u
 #define TAG_AMENDS  0x80u /* beside the type, in the tag of a kind */
+
+#define ITEM_NO_TRADE UINT32_MAX
+
+/* What is kept of an event. */
+struct item {
+    uint32_t minute;       /* since 1970 */
+    uint32_t symbol, kind; /* the build's numbers */
+    uint32_t trade;        /* its number among the build's trades, or ITEM_NO_TRADE */
+};
+
+struct item_trade {
+    uint64_t time_ns;
+    int64_t price;
+    uint64_t size, sequence;
+    uint8_t price_scale, size_scale;
+    uint8_t venue; /* this and the next: see format/traits.h */
+    bool is_special;
+};
 
 struct index_build {
     uint64_t epoch, first;
@@ -30,5 +47,17 @@ struct index_build {
         uint32_t symbol, kind;
     } hint[BUILD_HINTS];
 };
+
+struct order_slice {
+    uint32_t minute, first, n;
+};
+
+/* order.c: lists slices of the items, by minute. The caller frees *ret. */
+int order_by_minute(const struct item *item, uint32_t n, struct order_slice **ret, size_t *ret_n);
+
+/* minute_bars.c: row has the scales, and the number of the symbol's events. Those are in `item`, by
+ * minute, and then in the order of the log. trade: the build's trades. */
+int minute_bars_write(struct pages *p, const struct index_symbol *row, const struct item *item,
+                      const struct item_trade *trade);
 
 #endif

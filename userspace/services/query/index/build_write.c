@@ -13,8 +13,6 @@
 #include "base/protobuf/wire.h"
 #include "proto/event.pb.h"
 #include "query/index/format/traits.h"
-#include "query/index/minute_bars.h"
-#include "query/index/order.h"
 #include "query/index/stripes.h"
 
 static_assert(INDEX_SYMBOL_BYTES <= NAMES_BYTES_MAX, "a name has room");

@@ -447,42 +447,31 @@ int index_get_state(const struct index *x, uint8_t **ret, size_t *ret_bytes)
 static uint64_t page_of(uint64_t place) { return place / INDEX_PAGE_BYTES; }
 static uint32_t offset_of(uint64_t place) { return (uint32_t)(place % INDEX_PAGE_BYTES); }
 
-/* The places in a section where the list of row `symbol` begins and ends. */
-static int find_list(const struct index *x, struct index_cache *cache, uint32_t symbol,
-                     enum index_section s, struct index_symbol *row, uint64_t *ret_begin,
-                     uint64_t *ret_end)
-{
-    struct index_symbol next;
-    const int e = index_get_symbol_next(x, cache, symbol, row)
-                      ?: index_get_symbol_next(x, cache, symbol + 1, &next);
-
-    if (e < 0)
-        return e;
-    *ret_begin = s == SECTION_COUNTS ? row->counts_at : row->bars_at;
-    *ret_end = s == SECTION_COUNTS ? next.counts_at : next.bars_at;
-    /* The first entry of a list may have begun a page behind the place where its row was written.
-     */
-    return *ret_begin <= *ret_end && page_of(*ret_end) < INDEX_PAGES_MAX &&
-                   offset_of(*ret_begin) <= INDEX_ROOM && offset_of(*ret_end) <= INDEX_ROOM
-               ? 0
-               : -EILSEQ;
-}
-
 int index_list_move(struct index_list *l, uint32_t symbol)
 {
-    struct index_symbol row;
-    int e;
+    struct index_symbol row, next;
 
     if (l->index->totals != NULL)
         return totals_list_open(l, symbol);
-    l->minute = 0;
+    l->at = l->end = l->minute = 0;
     l->bar = (struct index_bar){ 0 };
-    e = find_list(l->index, &l->rows, symbol, l->section, &row, &l->at, &l->end);
+    const int e = index_get_symbol_next(l->index, &l->rows, symbol, &row)
+                      ?: index_get_symbol_next(l->index, &l->rows, symbol + 1, &next);
+
+    if (e < 0)
+        return e;
+    const uint64_t begin = l->section == SECTION_COUNTS ? row.counts_at : row.bars_at;
+    const uint64_t end = l->section == SECTION_COUNTS ? next.counts_at : next.bars_at;
+
+    /* The first entry of a list may have begun a page behind the place that its row has. */
+    if (begin > end || page_of(end) >= INDEX_PAGES_MAX || offset_of(begin) > INDEX_ROOM ||
+        offset_of(end) > INDEX_ROOM)
+        return -EILSEQ;
+    l->at = begin;
+    l->end = end;
     l->price_scale = row.price_scale;
     l->size_scale = row.size_scale;
-    if (e < 0)
-        l->at = l->end = 0;
-    return e;
+    return 0;
 }
 
 static int list_open(struct index_list *l, const struct index *x, uint32_t symbol,

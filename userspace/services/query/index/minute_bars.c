@@ -1,22 +1,15 @@
 /*
- * minute_bars.c - see minute_bars.h.
+ * minute_bars.c - writes the one-minute bars of a symbol into an index, as format.h draws them.
  */
-#include "query/index/minute_bars.h"
-
 #include <sys/param.h>
 
 #include "base/decimal.h"
+#include "query/index/build_private.h"
 #include "query/index/format/pack.h"
 
-/* Its prices have the scale of the symbol's row. */
-struct bar {
-    uint64_t minute, trades, first_ns, last_ns;
-    __int128 open, high, low, close;
-    struct decimal_sum volume;
-};
-
-static int write_bar(struct pages *p, const struct bar *bar, const struct index_symbol *row,
-                     struct bar *before)
+/* Unlike a reader's, these bars have their prices in the scale of the symbol's row. */
+static int write_bar(struct pages *p, const struct index_bar *bar, const struct index_symbol *row,
+                     struct index_bar *before)
 {
     int e = pages_reserve(p, INDEX_BAR_BYTES_MAX);
     uint8_t *to;
@@ -24,7 +17,7 @@ static int write_bar(struct pages *p, const struct bar *bar, const struct index_
     if (e < 0)
         return e;
     if (e == 1)
-        *before = (struct bar){ 0 };
+        *before = (struct index_bar){ 0 };
     to = wire_put_varint(pages_end(p), bar->minute - before->minute);
     to = wire_put_varint(to, bar->trades);
     to = wire_put_varint(to, bar->first_ns - bar->minute * INDEX_MINUTE_NS);
@@ -68,14 +61,14 @@ static const struct item_trade *find_edge(const struct item *edge, const struct 
 int minute_bars_write(struct pages *p, const struct index_symbol *row, const struct item *item,
                       const struct item_trade *trade)
 {
-    struct bar before = { 0 };
+    struct index_bar before = { 0 };
     int e = 0;
 
     for (const struct item *i = item, *end = item + row->events; e == 0 && i < end;) {
         /* `first` and `last` have the bar's first and last time. So have the items at `first_tie`
          * and `last_tie`, which are the farthest from those two in the order of the log. */
         const struct item *first = NULL, *first_tie = NULL, *last = NULL, *last_tie = NULL;
-        struct bar bar = { .minute = i->minute };
+        struct index_bar bar = { .minute = i->minute };
 
         for (; i < end && i->minute == bar.minute; i++) {
             if (i->trade == ITEM_NO_TRADE)

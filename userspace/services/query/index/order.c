@@ -1,18 +1,17 @@
 /*
- * order.c - see order.h.
+ * order.c - sorts the events of an index by minute, without moving them.
+ *
+ * Events mostly come in the order of their times, so the slices are few and long. Events of the
+ * same minute keep their order.
  */
-#include "query/index/order.h"
-
-#include <errno.h>
-
-#include "base/alloc.h"
+#include "base/compare.h"
+#include "query/index/build_private.h"
 
 static int by_minute(const void *a, const void *b)
 {
     const struct order_slice *x = a, *y = b;
 
-    return (x->minute > y->minute) - (x->minute < y->minute)
-               ?: (x->first > y->first) - (x->first < y->first);
+    return COMPARE(x->minute, y->minute) ?: COMPARE(x->first, y->first);
 }
 
 int order_by_minute(const struct item *item, uint32_t n, struct order_slice **ret, size_t *ret_n)

@@ -299,12 +299,10 @@ int state_reach_from_pack(struct risk **ret, int dir, uint64_t first, uint64_t o
 {
     struct sealed_list list;
     struct risk *risk = NULL;
-    size_t i;
-    int e = sealed_list_read_brief(&list, dir);
+    int e = sealed_list_read_brief(&list, dir) ?: sealed_list_expand_at(&list, dir, first - 1);
+    size_t i = e == 0 ? sealed_list_before(&list, first) : 0;
 
-    e = e ?: sealed_list_expand_at(&list, dir, first - 1);
-    i = e == 0 ? list.n : 0;
-    while (i > 0 && (list.at[i - 1].next > first || list.at[i - 1].tier == SEALED_PLAIN))
+    while (i > 0 && list.at[i - 1].tier == SEALED_PLAIN)
         i--;
     if (e == 0)
         e = i > 0 ? load_packed(&risk, dir, &list.at[i - 1]) : -ENOENT;
