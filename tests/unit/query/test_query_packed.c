@@ -525,8 +525,13 @@ static void expect_share_lags(const struct rig *r, const struct backlog *b, size
             own[k] += hash_symbol(e->symbol, strlen(e->symbol)) % asked.shares == k;
     }
     for (int i = 0; i < 2; i++) {
+        const uint64_t limit = unpacked_limit();
         struct share_lags l = asked;
 
+        /* The parts remember the first count, so the second needs neither time nor the cache. */
+        l.deadline_ns = i == 0 ? UINT64_MAX : 0;
+        unpacked_set_limit(0);
+        unpacked_set_limit(limit);
         assert_int_equal(share_lag_count(b, &l), 0);
         for (uint32_t k = 0; k < l.shares; k++) {
             const uint64_t error = l.estimated >> k & 1 ? r->h->per_segment / 10 : 0;

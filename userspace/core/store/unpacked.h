@@ -29,7 +29,6 @@ enum unpacked_kind {
     UNPACKED_VISIBLE_BARS,
     UNPACKED_AMENDMENTS, /* these two: query/bars/search.h */
     UNPACKED_BAR_SPANS,
-    UNPACKED_SHARE_LAGS,
     UNPACKED_TIES /* trades/row_search.c */
 };
 

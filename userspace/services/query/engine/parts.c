@@ -77,6 +77,10 @@ void parts_put_one(struct part *part)
 {
     if (atomic_fetch_sub(&part->users, 1) > 1)
         return;
+    for (struct part_note *note = part->notes, *next; note != NULL; note = next) {
+        next = note->next;
+        free(note);
+    }
     if (part->whole != NULL)
         parts_put_one(part->whole);
     handover_close(part->memory);

@@ -37,6 +37,12 @@ enum part_form {
 
 enum part_contents { PART_SURVEYED = 1, PART_HAS_AMENDMENTS = 2, PART_HAS_BARS = 4 };
 
+/* A result about a part, which is freed with the part. It begins a block from malloc(). */
+struct part_note {
+    struct part_note *next;
+    uint64_t key;
+};
+
 struct part {
     _Atomic unsigned users;
     _Atomic uint8_t contents; /* noted by the first query for bars, so that others need not look */
@@ -60,6 +66,7 @@ struct part {
     struct part *whole;
     struct index *memory; /* NULL: the index is a file, or the part is not PART_INDEXED */
     struct index *offer; /* in a sealed segment's last run: its whole index (handover.h), or NULL */
+    struct part_note *notes; /* of share_lag.h, the most recently used first */
 };
 
 static inline bool part_has_file(const struct part *part)

@@ -12,8 +12,12 @@
 #include "base/clock.h"
 #include "query/engine/scans.h"
 
-/* What one part adds to the lags. */
+#define NOTES_MAX 32u /* of one part */
+
+/* What one part adds to the lags. The part keeps it as a note, because in store/unpacked.h the
+ * summaries of a long backlog would displace it before the next count. */
 struct tally {
+    struct part_note note;
     uint64_t estimated;
     bool is_hurried; /* a later count can be exact */
     struct share_lag of[];
@@ -30,19 +34,22 @@ static uint64_t earliest(const struct share_lags *l)
     return index;
 }
 
-/* The same positions give the same key, and so do all positions in front of the part. */
-static struct unpacked_key key_of(const struct part *part, const struct share_lags *l)
+/* Hashes all that a part's tally depends on. The same positions give the same key, and so do all
+ * positions in front of the part. */
+static uint64_t key_of(const struct part *part, const struct share_lags *l)
 {
-    uint64_t state[SHARE_LAG_SHARES_MAX];
+    uint64_t key = l->shares;
 
     for (uint32_t k = 0; k < l->shares; k++) {
         const struct ingestion_id *at = &l->at[k];
+        const uint64_t state = at->index < part->first ? l->of[k].since_ns == 0
+                               : at->index < part->next
+                                   ? 3 + at->index * 2 * BLOCK_EVENTS_MAX + at->slot
+                                   : 2;
 
-        state[k] = at->index < part->first  ? l->of[k].since_ns == 0
-                   : at->index < part->next ? 3 + at->index * 2 * BLOCK_EVENTS_MAX + at->slot
-                                            : 2;
+        key = (key ^ key >> 29 ^ state) * 0x9e3779b97f4a7c15u + k;
     }
-    return part_key(part, UNPACKED_SHARE_LAGS, state, l->shares * sizeof *state);
+    return key;
 }
 
 /* Do the symbols' counts suffice? They tell neither where an event is, nor when the log took it. */
@@ -173,21 +180,44 @@ static void add_tally(const struct part *part, const struct tally *t, struct sha
     l->estimated |= t->estimated;
 }
 
+/* Takes the note with this key out of the part's list. If there is none, it makes room for one. */
+static struct tally *take_note(struct part *part, uint64_t key)
+{
+    uint32_t notes = 0;
+
+    for (struct part_note **at = &part->notes; *at != NULL; at = &(*at)->next) {
+        struct part_note *note = *at;
+
+        if (note->key != key && ++notes < NOTES_MAX)
+            continue;
+        *at = note->next;
+        if (note->key == key)
+            return (struct tally *)note;
+        free(note);
+        break;
+    }
+    return NULL;
+}
+
+static void put_note(struct part *part, uint64_t key, struct tally *t)
+{
+    t->note = (struct part_note){ .next = part->notes, .key = key };
+    part->notes = &t->note;
+}
+
 static int count_part(const struct backlog *b, struct part *part, struct share_lags *l)
 {
-    const struct unpacked_key key = key_of(part, l);
-    const size_t bytes = sizeof(struct tally) + l->shares * sizeof *l->of;
-    struct unpacked *cached = unpacked_get(key);
-    struct tally *t;
+    const uint64_t key = key_of(part, l);
+    struct tally *t = take_note(part, key);
 
-    if (cached != NULL) {
-        add_tally(part, cached->data, l);
-        unpacked_put(cached);
+    if (t != NULL) {
+        add_tally(part, t, l);
+        put_note(part, key, t);
         return 0;
     }
     if (clock_monotonic_ns() > l->deadline_ns)
         return -ETIMEDOUT;
-    t = calloc(1, bytes);
+    t = calloc(1, sizeof *t + l->shares * sizeof *t->of);
     if (t == NULL)
         return -ENOMEM;
     const int e =
@@ -198,7 +228,7 @@ static int count_part(const struct backlog *b, struct part *part, struct share_l
     if (e < 0 || t->is_hurried)
         free(t);
     else
-        unpacked_put(unpacked_add(key, t, bytes, free));
+        put_note(part, key, t);
     return e;
 }
 

@@ -4,10 +4,10 @@
  * The symbols' rows in the indexes give the counts, and a scan gives those of a segment in which a
  * share's backlog begins. Like backlog.h, it never reads the events of a pack, so the count is an
  * estimate if a position lies in a packed segment, or if time is short.
- * Each part's result is cached, so that a long backlog is counted only once.
+ * Each part remembers its last results, so that a long backlog is counted only once.
  *
- * Thread:  any.
- * Memory:  16 bytes for each share and part, in store/unpacked.h.
+ * Thread:  one at a time in a process, because lists of parts share their parts.
+ * Memory:  16 bytes for each share, up to 32 times for each part, as long as the part exists.
  * Errors:  as parts.h. -ENODATA: a packed segment has no summary. -ETIMEDOUT: the deadline has
  *          passed; the next call gets further.
  */
