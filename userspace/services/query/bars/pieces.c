@@ -7,6 +7,8 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "proto/event.pb.h"
+#include "query/bars/shared_symbols.h"
 
 #define BARS_FEW     16384u  /* need no reservation beside the query's own */
 #define BARS_TIGHT   32768u  /* of a piece, on a tight node */
@@ -81,12 +83,17 @@ static struct outlook outlook_of(const struct survey *s, uint32_t first, uint32_
 }
 
 /* A piece that needs a check is made twice. So such an answer is one piece if it can be. */
+static bool should_be_whole(const struct pieces *p, const struct making *m, const struct outlook *o)
+{
+    return needs_check(p, m, o) && o->bars <= BARS_CHECKED && m->request->limit == 0;
+}
+
 static void choose_size(struct pieces *p, const struct making *m)
 {
     const struct outlook all = outlook_of(&p->survey, 0, p->survey.symbols.n);
     const uint64_t bars = with_room(all.bars), limit = m->request->limit;
 
-    if (bars <= BARS_USUAL || (needs_check(p, m, &all) && all.bars <= BARS_CHECKED && limit == 0))
+    if (bars <= BARS_USUAL || should_be_whole(p, m, &all))
         reserve(p, bars);
     else
         reserve(p, MIN(MAX(bars / PIECES_USUAL, BARS_USUAL), BARS_LARGE));
@@ -138,8 +145,7 @@ static void choose_symbols(struct pieces *p, const struct making *m, uint32_t fi
 /* after: as of survey_make(). */
 static int survey(struct pieces *p, struct making *m, const struct query_name *after)
 {
-    const int e =
-        survey_make(&p->survey, m, after, MIN(size_for_tests() ?: UINT32_MAX, SURVEY_SYMBOLS));
+    const int e = survey_make(&p->survey, m, after, size_for_tests() ?: p->survey_symbols);
 
     if (e != 0)
         return e;
@@ -152,8 +158,14 @@ static int survey(struct pieces *p, struct making *m, const struct query_name *a
 
 static int begin_with_survey(struct pieces *p, struct making *m)
 {
-    const int e = survey(p, m, NULL);
+    p->survey_symbols = SURVEY_SYMBOLS;
+    int e = survey(p, m, NULL);
+    const struct outlook first = outlook_of(&p->survey, 0, p->survey.symbols.n);
 
+    if (e == 0 && p->survey.has_more && should_be_whole(p, m, &first) && !budget_is_tight()) {
+        p->survey_symbols = BARS_CHECKED / SURVEY_SYMBOL_BARS;
+        e = survey(p, m, NULL);
+    }
     if (e != 0)
         return e;
     choose_size(p, m);
@@ -188,15 +200,21 @@ static int guess(struct making *m, void *ret_bars)
     return e == -ENODATA ? 0 : e;
 }
 
-/* A short answer needs no survey. If it turns out to be longer, little work is lost. */
+/* A short answer needs no survey. If it turns out to be longer, little work is lost, unless sources
+ * were compared for it. */
 int pieces_begin(struct pieces *p, struct making *m)
 {
     uint64_t bars = 0;
-    const int e = making_run(m, &m->query, guess, &bars);
+    enum shared_symbols shared = SHARED_NONE;
+    int e = making_run(m, &m->query, guess, &bars);
 
+    if (e == 0 && m->query.symbols == 0 && m->query.overlaps != NULL &&
+        m->query.type[0] == sluice_v1_EventType_TRADE && making_takes_ticks(m))
+        e = shared_symbols_find(m->parts, &m->query, m->result, &shared);
     if (e != 0)
         return e;
-    if (bars > (m->request->limit > 0 ? size_for_tests() ?: BARS_FEW : BARS_USUAL))
+    if (shared != SHARED_NONE ||
+        bars > (m->request->limit > 0 ? size_for_tests() ?: BARS_FEW : BARS_USUAL))
         return begin_with_survey(p, m);
     reserve(p, bars);
     p->piece.bars_max = p->bars_max;

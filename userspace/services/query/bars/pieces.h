@@ -28,6 +28,7 @@ struct pieces {
     struct piece piece; /* the current one */
     bool has_survey;    /* if not, the piece is the whole answer */
     struct survey survey;
+    uint32_t survey_symbols; /* at most, in each survey */
     bool is_first_survey;
     uint64_t surveyed_bars; /* the estimate of this survey and of those before it */
     uint32_t bars_max;      /* of a piece */

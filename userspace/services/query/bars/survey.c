@@ -9,8 +9,6 @@
 #include "base/alloc.h"
 #include "proto/event.pb.h"
 
-#define SYMBOL_BARS 4u /* a symbol needs as much memory as so many bars */
-
 /* A wanted kind of the current part. */
 struct kind {
     uint32_t source, currency; /* as of struct surveyed */
@@ -83,7 +81,7 @@ static struct surveyed *add_symbol(struct survey *s, const struct index_symbol *
         return NULL;
     *(char *)mempcpy(s->symbols.at[s->symbols.n].text, symbol->name, sizeof symbol->name) = '\0';
     s->at[s->symbols.n] =
-        (struct surveyed){ .outlook = { .bars = SYMBOL_BARS, .from_ns = UINT64_MAX } };
+        (struct surveyed){ .outlook = { .bars = SURVEY_SYMBOL_BARS, .from_ns = UINT64_MAX } };
     return &s->at[s->symbols.n++];
 }
 

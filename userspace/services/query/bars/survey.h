@@ -11,6 +11,8 @@
 
 #include "query/bars/making.h"
 
+#define SURVEY_SYMBOL_BARS 4u /* a symbol needs as much memory as so many bars */
+
 /* The survey's findings about the events of one symbol, or of several. */
 struct outlook {
     uint64_t bars;           /* an estimate, which is rarely too low */
