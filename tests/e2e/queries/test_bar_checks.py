@@ -106,6 +106,8 @@ CASES = {
     "ECHO_AMID": Case([], [sale("a", 3, 180), *(sale("b", n, n * 60 - 5 * 3600) for n in range(6))], TWICE),
     "ECHO_BETWEEN": Case([], [*(sale(s, n, 3600 * (n + 5 * (s == "b" and n > 1))) for s in "ab" for n in (1, 2, 3)),
                               *(sale(s, 9, 9 * 3600, cancels="3") for s in "ab")], TWICE),
+    "BURST_OF_OWN_IDS": Case([], [*sales("a", ALL), *sales("b", ALL), *(sale("a", n, 101) for n in (40, 41, 42)),
+                                  *(sale("b", n, 101.02, tradeId=f"900{n}") for n in (40, 41, 42))], TWICE),
     "RARE_AND_DELAYED": Case([], [sale(s, n, at_s + n * 3600, tradeId="") for s, at_s in (("a", 0), ("b", 900))
                                   for n in range(2)], TWICE),
     "MATCHED_DIFFER": Case([], sales("okx", ALL, venue="") + [sale("okx-trades", 7, venue="", size=1)], TWICE),

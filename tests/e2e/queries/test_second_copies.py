@@ -227,6 +227,21 @@ def test_a_page_does_not_compare_the_whole_range(node: Firm) -> None:
         assert node.trades(*page, "--order", "newest") == [("a", last - n) for n in range(3)]
     assert node.groups("symbol") == {"YEAR": 7300, "BUSY": 110_000}
     assert node.trades("--symbol", "BUSY", "--limit", 20_000) == [("a", n) for n in range(20_000)]
+    node.load(sales("b", "BUSY", [50_000], NOON - 5 * 3600 * S, 50 * MS))  # the page has only this copy
+    assert "might count twice" in node.refusal("--symbol", "BUSY", "--limit", 1)
+
+
+def test_the_setting_overrules_a_file_in_a_wrong_time_zone_in_every_range(node: Firm) -> None:
+    """The feed has only one trade from the middle of each file. The file of B is on the next day of UTC."""
+    late = {"A": 5 * 3600 * S, "B": 13 * 3600 * S}
+    for symbol, late_ns in late.items():
+        node.load(sales("feed", symbol, [3], every_ns=60 * S),
+                  sales("vendor", symbol, range(6), NOON + late_ns, 60 * S))
+    node.set("trades.prefer", "feed")
+    for symbol, late_ns in late.items():
+        assert node.trades("--symbol", symbol) == [("feed", 3)]
+        assert node.trades("--symbol", symbol, "--from", NOON + late_ns, "--to", NOON + late_ns + S) == []
+    assert [bar["volume"] for bar in node.rows("--bars", "1h")] == [4, 4]
 
 
 def test_three_twins_around_midnight(node: Firm) -> None:

@@ -6,8 +6,8 @@
 #include <strings.h>
 
 #include "base/alloc.h"
+#include "base/compare.h"
 #include "net/trades/trade_exchanges.h"
-#include "query/bars/bar_set.h"
 #include "query/engine/symbols.h"
 #include "query/index/format/fields.h"
 

@@ -5,11 +5,11 @@
 #include "query/bars/overlaps.h"
 
 #include "base/alloc.h"
+#include "base/compare.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "proto/event.pb.h"
-#include "query/bars/bar_set.h"
 #include "query/bars/conditions.h"
 #include "query/bars/shared_symbols.h"
 #include "query/bars/search.h"
@@ -81,9 +81,9 @@ static struct times within(struct times t, struct times bounds)
 
 static struct times whole_days(struct times t)
 {
-    return (
-        struct times){ t.from_ns - t.from_ns % FEEDS_DAY_NS,
-                       times_widened(t, FEEDS_DAY_NS - 1 - (t.to_ns - 1) % FEEDS_DAY_NS).to_ns };
+    const uint64_t rest_ns = FEEDS_DAY_NS - 1 - (t.to_ns - 1) % FEEDS_DAY_NS;
+
+    return (struct times){ t.from_ns - t.from_ns % FEEDS_DAY_NS, times_widened(t, rest_ns).to_ns };
 }
 
 static struct times asked(const struct overlaps *o)
@@ -154,6 +154,12 @@ static bool is_decided(const struct feeds *f, const struct feed *a, const struct
     return worse->is_overruled || !minutes_meet(worse->minutes, f->range);
 }
 
+/* Do these times have only a part of the moment's day? */
+static bool is_cut(struct times t, uint64_t ns)
+{
+    return times_have(whole_days(t), ns) && !times_have_day(t, ns);
+}
+
 /* Returns -ERESTART if the rest of the trades' days may remove the doubt. */
 static int on_doubt(void *arg, struct report one, struct report other)
 {
@@ -169,12 +175,8 @@ static int on_doubt(void *arg, struct report one, struct report other)
     }
     if (o->never_refuses || (!is_asked(o, one) && !is_asked(o, other)))
         return 0;
-    for (unsigned i = 0; i < 2; i++) {
-        const uint64_t ns = i == 0 ? one.ns : other.ns;
-
-        if (times_have(whole_days(c->range), ns) && !times_have_day(c->range, ns))
-            return -ERESTART;
-    }
+    if (is_cut(c->range, one.ns) || is_cut(c->range, other.ns))
+        return -ERESTART;
     c->has_doubt = true;
     return c->is_final ? overlaps_refuse(o, one, other) : 0;
 }
@@ -264,6 +266,13 @@ static struct minutes contested_within(const struct comparison *c, const struct 
                         minutes_join(minutes_within(first, bounds), minutes_within(last, bounds)));
 }
 
+static uint64_t id_of(const void *symbol, size_t bytes, struct wire id)
+{
+    if (wire_left(&id) == 0)
+        return 0;
+    return XXH3_64bits_withSeed(id.at, wire_left(&id), XXH3_64bits(symbol, bytes)) ?: 1;
+}
+
 static int take_sale(struct comparison *c, const struct event_out *event, struct index_fields *f,
                      struct report r)
 {
@@ -277,6 +286,7 @@ static int take_sale(struct comparison *c, const struct event_out *event, struct
                     MIN(f->trade.venue.bytes, NAMES_BYTES_MAX));
     struct sale s = { .report = r,
                       .standing = r,
+                      .id = id_of(f->symbol, f->symbol_bytes, id),
                       .symbol = feed->symbol,
                       .venue = (uint32_t)venue,
                       .currency = traits_currency(f->trade.currency.at, f->trade.currency.bytes),
@@ -284,9 +294,6 @@ static int take_sale(struct comparison *c, const struct event_out *event, struct
     struct event_out corrected;
     int e = (int)MIN(venue, 0);
 
-    if (wire_left(&id) > 0)
-        s.id = XXH3_64bits_withSeed(id.at, wire_left(&id), XXH3_64bits(f->symbol, f->symbol_bytes))
-                   ?: 1;
     if (text_uint64((const char *)id.at, wire_left(&id), &s.number) == 0)
         s.number++;
     if (e == 0 && change != NULL && !s.is_void) {
@@ -330,12 +337,34 @@ static int take_trade(struct comparison *c, const struct event_out *event)
     return c->pass == DROPS && feed->is_overruled ? drop(c, r) : take_sale(c, event, &f, r);
 }
 
-static int on_trade(void *arg, const struct event_out *event)
+/* Most rows are looked up in vain, which the column of ids shows without restoring them. */
+static bool is_in_vain(const struct comparison *c, const struct scan *s, const struct scan_row *row)
+{
+    if (c->pass != LOOKS_UP_IDS || (row->flags & ROW_IS_PLAIN) == 0 || s->is_short)
+        return false;
+    if ((row->flags & ROW_HAS_TRADE_ID) == 0)
+        return true;
+    const struct stripe_symbol *symbol = &s->stripe->symbol[row->symbol];
+    const struct wire id =
+        stripe_text(scan_column(s, row->chunk, SCAN_TRADE, sluice_v1_Trade_trade_id_tag), row->row);
+
+    return !twins_may_have_kept(c->twins, id_of(symbol->text, symbol->bytes, id), row->time_ns);
+}
+
+static int on_rows(void *arg, struct scan *s, const struct scan_row *row, uint32_t n)
 {
     struct comparison *c = arg;
+    struct event_out event;
+    int e = 0;
 
-    c->error = take_trade(c, event);
-    return c->error != 0;
+    for (const struct scan_row *end = row + n; e == 0 && c->error == 0 && row < end; row++) {
+        s->given = row;
+        if (is_in_vain(c, s, row))
+            continue;
+        e = scan_event(s, row, &event);
+        c->error = e == 0 ? take_trade(c, &event) : 0;
+    }
+    return e ?: c->error != 0;
 }
 
 /* Returns the next contested minute from `from` on, or UINT32_MAX. Moves *first past the feeds of
@@ -383,7 +412,7 @@ static void narrow(struct comparison *c, uint32_t first, struct times step,
 
 static int read_step(struct comparison *c)
 {
-    struct query_reader to = { .each = on_trade, .arg = c, .fields = SALE_FIELDS };
+    struct query_reader to = { .arg = c, .fields = SALE_FIELDS, .rows = on_rows };
 
     c->error = 0;
     amendments_fini(&c->changes);
@@ -522,10 +551,10 @@ static int compare(struct comparison *c)
     if (c->twins == NULL)
         return -ENOMEM;
     c->pass = judges ? FINDS_TWINS : DROPS;
-    const int e = read_pass(c, times_widened(c->range, MARGIN_NS))
-                      ?: judges ? twins_end(c->twins) ?: search_echoes(c)
-                                : 0;
+    int e = read_pass(c, times_widened(c->range, MARGIN_NS));
 
+    if (e == 0 && judges)
+        e = twins_end(c->twins) ?: search_echoes(c);
     twins_close(c->twins);
     return e;
 }

@@ -7,8 +7,8 @@
 #include <assert.h>
 
 #include "base/alloc.h"
+#include "base/compare.h"
 #include "net/trades/trade_exchanges.h"
-#include "query/bars/bar_set.h"
 
 #define BUCKETS     65536u
 #define CHAIN_MAX   1024u /* of trades that are looked at, if a feed gives all the same id */
@@ -220,8 +220,10 @@ static int end_turn(const struct twins *t, struct turn *turn, const struct sale 
     turn->trades = 0;
     if (!is_suspicious)
         return 0;
-    /* Twins say nothing about trades without ids, or about equal ones with unrelated ids. */
-    if (last->id == 0 || s->id == 0 || (is_repeat && !are_numbered))
+    /* Twins do not excuse trades without ids, or with ids of different magnitudes. Equal trades
+     * even need nearby numbers. */
+    if (last->id == 0 || s->id == 0 ||
+        (!are_numbered && (is_repeat || gap > MIN(s->number, last->number))))
         return t->to.on_doubt(t->to.arg, last->report, s->report);
     note_doubt(t, &turn->open, last->report, s->report);
     add_credit(t, turn, -1);
@@ -458,6 +460,13 @@ static int meet(struct twins *t, const struct kept_id *k, const struct sale *s)
     if (is_echo)
         note_doubt(t, &t->vote[i].echo, kept, s->report);
     return 0;
+}
+
+bool twins_may_have_kept(const struct twins *t, uint64_t id, uint64_t ns)
+{
+    const uint64_t day = ns / FEEDS_DAY_NS;
+
+    return (*bucket_of(t, id, day - 1) | *bucket_of(t, id, day) | *bucket_of(t, id, day + 1)) != 0;
 }
 
 int twins_look_up(struct twins *t, const struct sale *s)

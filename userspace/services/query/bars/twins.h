@@ -89,6 +89,8 @@ int twins_end(struct twins *t);
 int twins_keep_id(struct twins *t, const struct sale *s);
 /* The times of the kept trades; empty if there are none. */
 struct times twins_kept(const struct twins *t);
+/* A quick test. False: twins_look_up() finds nothing for a sale with this id and time. */
+bool twins_may_have_kept(const struct twins *t, uint64_t id, uint64_t ns);
 int twins_look_up(struct twins *t, const struct sale *s);
 void twins_end_round(struct twins *t);
 /* Reports the echoes that need the evidence of all rounds. */
