@@ -226,6 +226,12 @@ static void add_exceptions(struct stripe_cursor *c, uint64_t exceptions, unsigne
     const uint8_t *at = c->left.at, *const last = c->left.end;
     uint64_t row = 0;
 
+    /* If all have two bytes, none has to wait for the length of the one before. */
+    if (wire_left(&c->left) == 2 * exceptions) {
+        for (exceptions = 0; at < last; at += 2)
+            if ((row += at[0]) < end)
+                code[row] |= (uint64_t)at[1] << width;
+    }
     for (; exceptions > 0 && at < last; exceptions--) {
         uint64_t higher_bits;
         uint32_t word;
