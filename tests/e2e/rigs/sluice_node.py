@@ -273,9 +273,14 @@ def batch_frame(events, request, durability=0):
 # --- events ---------------------------------------------------------------------------------------
 
 
+venue_owners: dict[str, object] = {}
+
+
 def venue_of(source):
     """Each source has its own venue, so that no query takes its trades for copies of another source's."""
-    return "XNAS" if source == "feed" else "X%03X" % (zlib.crc32(os.fsencode(source)) % 4096)
+    number = zlib.crc32(os.fsencode(source))
+    short = "XNAS" if source == "feed" else "X%03X" % (number % 4096)
+    return short if venue_owners.setdefault(short, source) == source else "X%08X" % number
 
 
 def trade(source, ident, n=0, padding=0, when=None):
