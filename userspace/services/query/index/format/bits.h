@@ -56,8 +56,7 @@ static inline unsigned bits_length(unsigned __int128 v)
                         : 0;
 }
 
-/* k is below 128. */
-static inline unsigned __int128 bits_number(struct bits *b, unsigned k, unsigned __int128 v)
+static inline unsigned __int128 bits_any_number(struct bits *b, unsigned k, unsigned __int128 v)
 {
     const unsigned more = bits_length(v >> k);
     unsigned __int128 ret;
@@ -78,8 +77,22 @@ static inline unsigned __int128 bits_number(struct bits *b, unsigned k, unsigned
     return ret;
 }
 
+/* k is below 128. Nearly every code that is read lies within one load. */
+__attribute__((always_inline)) static inline unsigned __int128
+bits_number(struct bits *b, unsigned k, unsigned __int128 v)
+{
+    const uint64_t word = !b->writes && b->at < b->end ? bits_peek(b) : 0;
+    const unsigned n = (unsigned)__builtin_ctzll(word | 1ull << 63), low = k + n - (n > 0);
+
+    if (__builtin_expect(n + 1 + low > BITS_AT_ONCE || n + 1 + low > b->end - b->at, 0))
+        return bits_any_number(b, k, v);
+    b->at += n + 1 + low;
+    return (uint64_t)(n > 0) << low | (word >> (n + 1) & ((1ull << low) - 1));
+}
+
 /* The same with an order that follows the lengths of the numbers. */
-static inline unsigned __int128 bits_adaptive(struct bits *b, uint8_t *k, unsigned __int128 v)
+__attribute__((always_inline)) static inline unsigned __int128
+bits_adaptive(struct bits *b, uint8_t *k, unsigned __int128 v)
 {
     v = bits_number(b, *k, v);
     *k = (uint8_t)((*k + bits_length(v >> 1)) / 2);
