@@ -67,7 +67,7 @@ def parse_options() -> argparse.Namespace:
                         help="how many, like 20 2000 20000 (default: 2000; real ticks keep their own)")
     choice("--order", ("files", "live"), ["files"], "files: trades are loaded before quotes; live: as they happened")
     choice("--state", STATES, STATES, "open: the newest fortieth of the events is in the open segment; sealed; packed; "
-           "archived: in a directory, and so in the archive's cache after the first run")
+           "archived: in a directory, and in an archive's cache of 1 GiB after the first run")
     choice("--interface", ("http", "command", "python"), ["http"], "http, command or python")
     choice("--peer", list(PEERS), list(PEERS), "duckdb or polars")
     choice("--question", ("ten", *TEN, *FURTHER), ["ten", *FURTHER], "of those above, or ten")

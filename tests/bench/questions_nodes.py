@@ -91,7 +91,7 @@ def node_in(state: str, home: str, events: int) -> Node:
     keys: dict[str, object] = {**node.keys, **CALM, "http.listen": "127.0.0.1:%d" % free_port()}
     if state == "archived":
         keys |= {"archive.url": os.path.join(node.home, "bucket"), "archive.local_days": 0,
-                 "archive.delay_s_max": DAY_S}
+                 "archive.delay_s_max": DAY_S, "archive.cache_bytes_max": "1GiB"}
     if not ready.exists():
         if state == "open":
             last_index = fill(node, keys, home, events)
