@@ -10,6 +10,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -324,7 +325,7 @@ static int get_symbol(const struct index *x, struct index_cache *cache, uint32_t
 int index_get_symbol_next(const struct index *x, struct index_cache *cache, uint32_t number,
                           struct index_symbol *ret)
 {
-    int e = x->totals != NULL                   ? totals_get_symbol(x, number, ret)
+    int e = x->totals != NULL                   ? totals_get_symbol(x, cache, number, ret)
             : number < x->header.symbols + 2ull ? get_symbol(x, cache, number, ret)
                                                 : -EILSEQ;
 
@@ -354,7 +355,9 @@ int index_seek_symbol(const struct index *x, const char name[INDEX_SYMBOL_BYTES]
 
     cache.number = 0;
     while (low < high) {
-        const uint32_t middle = low + (high - low) / 2;
+        /* Totals are read from the beginning of a group. */
+        const uint32_t group = x->totals != NULL ? TOTALS_GROUP_ROWS : 1;
+        const uint32_t middle = MAX(low, (low + (high - low) / 2) / group * group);
         const int e = index_get_symbol_next(x, &cache, middle, &row);
 
         if (e < 0)

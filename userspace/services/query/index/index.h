@@ -54,7 +54,13 @@ int index_get_symbol(const struct index *x, uint32_t number, struct index_symbol
 /* The same for reading one row after the other: the last page is kept. number 0: there is none. */
 struct index_cache {
     uint32_t number; /* + 1 */
-    struct index_page page;
+    union {
+        struct index_page page;
+        struct { /* of totals, which have rows in place of pages */
+            struct index_symbol symbol;
+            struct bits rest;
+        };
+    };
 };
 int index_get_record_next(const struct index *x, struct index_cache *cache, uint32_t number,
                           struct index_record *ret);

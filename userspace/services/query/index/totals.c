@@ -10,7 +10,6 @@
 #include "base/alloc.h"
 #include "query/index/format/pack.h"
 
-#define GROUP_ROWS     16u
 #define TIME_ZEROS_MAX 9u
 
 static const struct totals_header *header_of(const struct index *x) { return x->totals; }
@@ -22,7 +21,7 @@ static size_t groups_at(uint32_t kinds)
 
 static size_t rows_at(uint32_t kinds, uint32_t symbols)
 {
-    return groups_at(kinds) + (symbols / GROUP_ROWS + 1) * sizeof(uint32_t);
+    return groups_at(kinds) + (symbols / TOTALS_GROUP_ROWS + 1) * sizeof(uint32_t);
 }
 
 /* --- entries ---------------------------------------------------------------------------------- */
@@ -41,6 +40,8 @@ static void code_name(struct bits *b, struct index_symbol *row, const struct ind
         b->failed = true;
         return;
     }
+    for (size_t i = (size_t)(shared + more); i < row->name_bytes; i++)
+        row->name[i] = '\0';
     row->name_bytes = (uint8_t)(shared + more);
     for (size_t i = (size_t)shared; i < row->name_bytes; i++)
         row->name[i] = (char)bits_fixed(b, 8, (uint8_t)next->name[i]);
@@ -228,12 +229,12 @@ static int write_rows(struct bits *b, size_t *room, const struct totals_header *
         e = e ?: write_lists(&counted, h, x, i, &row, &s);
         if (e < 0 || !make_room(b, room, counted.at + 16 * sizeof row))
             return e < 0 ? e : -ENOMEM;
-        if (i % GROUP_ROWS == 0) {
+        if (i % TOTALS_GROUP_ROWS == 0) {
             const uint32_t at = (uint32_t)((b->at + 7) / 8);
 
-            memcpy(b->data + groups_at(h->kinds) + i / GROUP_ROWS * sizeof at, &at, sizeof at);
+            memcpy(b->data + groups_at(h->kinds) + i / TOTALS_GROUP_ROWS * sizeof at, &at, sizeof at);
             b->at = 8ull * at;
-            before.name_bytes = 0;
+            before = (struct index_symbol){ 0 };
         }
         code_name(b, &before, &row);
         bits_number(b, 7, counted.at);
@@ -305,50 +306,58 @@ const struct index_kind *totals_kinds(const struct index *x)
     return (const struct index_kind *)(header_of(x) + 1);
 }
 
-/* Reads the row's name, and leaves b with the rest of the row. */
-static int find_row(struct bits *b, const struct index *x, uint32_t number,
-                    struct index_symbol *ret)
+/* Leaves the row's name in the cache, and the bits of its rest. It goes on from the cache's row if
+ * that is earlier in the same group. */
+static int find_row(const struct index *x, struct index_cache *c, uint32_t number)
 {
     static const struct index_symbol none;
     const uint64_t end = 8 * (x->totals_bytes - BITS_PADDING);
-    uint32_t at;
+    const uint32_t group = number / TOTALS_GROUP_ROWS;
+    struct bits *b = &c->rest;
 
-    *ret = none;
-    *b = (struct bits){ .data = x->totals, .failed = true };
     if (number > x->header.symbols)
         return -EILSEQ;
-    memcpy(&at, b->data + groups_at(x->header.kinds) + number / GROUP_ROWS * sizeof at, sizeof at);
-    b->end = 8ull * at;
-    b->failed = b->end > end;
-    for (uint32_t i = 0; !b->failed && i <= number % GROUP_ROWS; i++) {
-        unsigned __int128 bits;
+    if (c->number <= group * TOTALS_GROUP_ROWS || c->number > number + 1) {
+        uint32_t at;
 
+        memcpy(&at, (uint8_t *)x->totals + groups_at(x->header.kinds) + group * sizeof at,
+               sizeof at);
+        *b = (struct bits){ .data = x->totals, .end = 8ull * at, .failed = 8ull * at > end };
+        c->symbol = none;
+        c->number = group * TOTALS_GROUP_ROWS;
+    }
+    for (; !b->failed && c->number <= number; c->number++) {
         b->at = b->end;
         b->end = end;
-        code_name(b, ret, &none);
-        bits = bits_number(b, 7, 0);
+        code_name(b, &c->symbol, &none);
+        const unsigned __int128 bits = bits_number(b, 7, 0);
+
         b->failed |= bits > end - b->at;
         b->end = b->at + (uint64_t)bits;
     }
-    memset(ret->name + ret->name_bytes, 0, sizeof ret->name - ret->name_bytes);
     return b->failed ? -EILSEQ : 0;
 }
 
-int totals_get_symbol(const struct index *x, uint32_t number, struct index_symbol *ret)
+int totals_get_symbol(const struct index *x, struct index_cache *cache, uint32_t number,
+                      struct index_symbol *ret)
 {
-    struct bits b;
+    const int e = find_row(x, cache, number);
 
-    if (find_row(&b, x, number, ret) == 0)
-        ret->events = (uint32_t)bits_number(&b, 3, 0);
+    if (e < 0)
+        return e;
+    struct bits b = cache->rest;
+
+    *ret = cache->symbol;
+    ret->events = (uint32_t)bits_number(&b, 3, 0);
     return b.failed ? -EILSEQ : 0;
 }
 
 int totals_list_open(struct index_list *l, uint32_t symbol)
 {
-    struct index_symbol row;
     struct index_count count;
-    int e = find_row(&l->dense.bits, l->index, symbol, &row);
+    const int e = find_row(l->index, &l->rows, symbol);
 
+    l->dense.bits = e == 0 ? l->rows.rest : (struct bits){ .failed = true };
     if (e < 0)
         return e;
     code_counts_begin(l, header_of(l->index), 0);

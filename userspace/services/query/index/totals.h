@@ -28,7 +28,8 @@
 
 #include "query/index/index.h"
 
-#define TOTALS_VERSION 1u
+#define TOTALS_VERSION    1u
+#define TOTALS_GROUP_ROWS 16u
 
 struct totals_header {
     uint32_t version, time_zeros;
@@ -45,7 +46,8 @@ int totals_take(struct index **ret, void *data, size_t bytes);
 
 const struct index_kind *totals_kinds(const struct index *x);
 /* Only the name and the events. */
-int totals_get_symbol(const struct index *x, uint32_t number, struct index_symbol *ret);
+int totals_get_symbol(const struct index *x, struct index_cache *cache, uint32_t number,
+                      struct index_symbol *ret);
 int totals_list_open(struct index_list *l, uint32_t symbol);
 int totals_next_count(struct index_list *l, struct index_count *ret);
 int totals_next_bar(struct index_list *l, const struct index_bar **ret);
