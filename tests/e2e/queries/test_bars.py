@@ -153,6 +153,9 @@ def test_stored_bars(node):
     send(node, "DAILY", *[bar("2024-03-%02d 00:00" % day, day, "1d") for day in (8, 10, 11)], kind="bar")
     expect_equal(bars(node, "DAILY", "1w --time-zone America/New_York"),
                  ["2024-03-04T05:00Z,8,12,7,11,20,0", "2024-03-11T04:00Z,11,13,10,12,10,0"], "a day of 23 hours")
+    expect_equal(bars(node, "DAILY", "2w --time-zone America/New_York"),
+                 ["2024-02-26T05:00Z,8,12,7,11,20,0", "2024-03-11T04:00Z,11,13,10,12,10,0"], "two weeks")
+    expect_equal(bars(node, "DAILY", "1y --time-zone America/New_York"), ["2024-01-01T05:00Z,8,13,7,12,30,0"], "a year")
     expect_equal(bars(node, "DAILY", "1d")[0], "2024-03-08T05:00Z,8,10,7,9,10,0", "as they are stored")
     send(node, "KLINE", bar("2024-11-06 00:00", 1, "1h"), kind="bar")
     send(node, "ACROSS", bar("2024-11-05 09:58", 1, "5m"), kind="bar")

@@ -147,4 +147,5 @@ def test_latest_as_of_a_time_does_not_look_ahead() -> None:
         assert sources(node, "--latest", "--as-of", then, "--to", then) == ["known"]
         assert sources(node, "--latest", "--to", then) == ["late"]
         assert sources(node, "--latest", "--as-of", "2024-03-05T11:00Z") == ["late"]  # before the log began
-        assert b"1w" in node.cli("query", "--bars", "7d", code=2).stderr
+        for length in "7d", "168h", "53w", "2y":
+            assert b"1w" in node.cli("query", "--bars", length, code=2).stderr

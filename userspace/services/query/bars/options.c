@@ -11,7 +11,8 @@
 #include "proto/event.pb.h"
 #include "query/bars/periods.h"
 
-#define WEEK_S (7 * PERIODS_DAY_S)
+#define WEEK_S    (7 * PERIODS_DAY_S)
+#define WEEKS_MAX 52u
 
 static int take_months(sluice_v1_QueryRequest *r, const char *value, size_t digits)
 {
@@ -38,12 +39,13 @@ int bars_take_length(void *request, const char *name, const char *value)
 
     if (strcmp(value + digits, "mo") == 0 || strcmp(value + digits, "M") == 0)
         return take_months(r, value, digits);
+    if (strcmp(value, "1y") == 0)
+        return take_months(r, "12", 2);
+    /* Seven days would be no week, because periods count from 1970, which began on a Thursday. */
     if (unit == NULL || text_uint64(value, digits, &s) < 0 || s == 0 ||
-        s > WEEK_S / unit_s[unit - units])
+        s > (*unit == 'w' ? WEEKS_MAX : (WEEK_S - 1) / unit_s[unit - units]))
         return -EINVAL;
     s *= unit_s[unit - units];
-    if (s == WEEK_S && *unit != 'w') /* periods count from 1970, which began on a Thursday */
-        return -EINVAL;
     r->bar_months = 0;
     r->bar_from_monday = *unit == 'w';
     r->bar_minutes = s % 60 == 0 ? (uint32_t)s / 60 : 0;

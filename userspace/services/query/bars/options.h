@@ -9,7 +9,7 @@
 #include "proto/admin.pb.h"
 
 #define BARS_LENGTHS                                                                               \
-    "a length of less than 7 days, like 1s, 5m, 1h or 1d; or 1w, 1mo, 3mo, 6mo or 12mo"
+    "a length of less than 7 days, like 1s, 5m, 1h or 1d; or 1w to 52w, 1mo, 3mo, 6mo or 1y"
 
 /* For FLAG_CALL with a QueryRequest. They return 0, or -EINVAL for a wrong value. */
 int bars_take_length(void *request, const char *name, const char *value);
