@@ -507,6 +507,22 @@ def questions():
         sluice.Client(addresses, ca=options["ca"], token="wrong").query().to_arrow()
 
 
+def several_books() -> None:
+    """Each row names its book, and a query that has not chosen one is told so."""
+    books = [("a", "XA"), ("a", "XB"), ("b", "XB"), ("b", None)]
+    for n, (source, venue) in enumerate(books):
+        client.send([dict(time=NOW + n, venue=venue, is_snapshot=n < 3, bids=[(n + 1, 1)], asks=[(9, 1)])],
+                    source=source, symbol="BOOKS")
+    for n, (source, venue) in enumerate(books):
+        for read in ENGINES + [sluice.Answer.to_arrow]:
+            with warnings.catch_warnings(record=True) as heard:
+                warnings.simplefilter("always")
+                rows = pl.DataFrame(read(client.book("BOOKS", at=NOW + n, allow_doubtful=True)))
+            assert rows.select("source", "venue", "doubtful").rows() == [(source, venue, n == 3)] * 2
+            assert any(w.category is sluice.BookWarning for w in heard) == (n > 0)
+    assert client.book("BOOKS", source="a", venue="XA").to_pandas().price.tolist() == [1, 9]
+
+
 def cut_answers():
     """An answer never looks complete, wherever it is cut."""
     client.send(trades(100_000), source="cut")

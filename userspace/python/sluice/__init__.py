@@ -13,10 +13,10 @@ import pkgutil
 from ._answer import Answer
 from ._batches import Batch, TableBatch
 from ._client import Client
-from ._errors import (AccessError, BarWarning, CutWarning, DataError, DateWarning, Error, GapWarning, HiddenRowsWarning,
-                      IncompleteError, InUseError, LoadRange, MisfitWarning, PrecisionWarning, Refusal, RefusedError,
-                      RequestError, RetentionError, RollbackError, SendResult, StaleWarning, TLSError, UnavailableError,
-                      UpgradeError, WindowFullError, WithdrawalError)
+from ._errors import (AccessError, BarWarning, BookWarning, CutWarning, DataError, DateWarning, Error, GapWarning,
+                      HiddenRowsWarning, IncompleteError, InUseError, LoadRange, MisfitWarning, PrecisionWarning,
+                      Refusal, RefusedError, RequestError, RetentionError, RollbackError, SendResult, StaleWarning,
+                      TLSError, UnavailableError, UpgradeError, WindowFullError, WithdrawalError)
 from ._event import Event, Level
 from ._group import Assignment, GrantedShare
 from ._producer import Producer
@@ -24,12 +24,12 @@ from ._subscription import Batches, Subscription, TableBatches
 from ._withdrawal import Span, Withdrawal
 
 __version__ = "0.10.0"
-__all__ = ["AccessError", "Answer", "Assignment", "BarWarning", "Batch", "Batches", "Client", "CutWarning", "DataError",
-           "DateWarning", "Error", "Event", "GapWarning", "GrantedShare", "HiddenRowsWarning", "InUseError",
-           "IncompleteError", "Level", "LoadRange", "MisfitWarning", "PrecisionWarning", "Producer", "Refusal",
-           "RefusedError", "RequestError", "RetentionError", "RollbackError", "SendResult", "Span", "StaleWarning",
-           "Subscription", "TLSError", "TableBatch", "TableBatches", "UnavailableError", "UpgradeError",
-           "WindowFullError", "Withdrawal", "WithdrawalError"]
+__all__ = ["AccessError", "Answer", "Assignment", "BarWarning", "Batch", "Batches", "BookWarning", "Client",
+           "CutWarning", "DataError", "DateWarning", "Error", "Event", "GapWarning", "GrantedShare",
+           "HiddenRowsWarning", "InUseError", "IncompleteError", "Level", "LoadRange", "MisfitWarning",
+           "PrecisionWarning", "Producer", "Refusal", "RefusedError", "RequestError", "RetentionError", "RollbackError",
+           "SendResult", "Span", "StaleWarning", "Subscription", "TLSError", "TableBatch", "TableBatches",
+           "UnavailableError", "UpgradeError", "WindowFullError", "Withdrawal", "WithdrawalError"]
 
 # protoc writes a program's own classes to sluice.v1, which this package must not hide.
 __path__ = pkgutil.extend_path(__path__, __name__)

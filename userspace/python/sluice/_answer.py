@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote_plus
 
-from ._errors import (AccessError, BarWarning, CutWarning, DateWarning, Error, GapWarning, IncompleteError,
-                      MisfitWarning, RequestError, StaleWarning, UnavailableError, require)
+from ._errors import (AccessError, BarWarning, BookWarning, CutWarning, DateWarning, Error, GapWarning,
+                      IncompleteError, MisfitWarning, RequestError, StaleWarning, UnavailableError, require)
 from ._http import Response, request
 from ._network import Address, Cluster, Patience
 from ._progress import Progress
@@ -174,6 +174,9 @@ class Answer:
                 if code == "withdrawn":
                     warnings.warn("the answer needs withdrawn events that are not replaced: see `sluice withdraw list`",
                                   GapWarning, 4)
+                if code == "other-books":
+                    warnings.warn("other sources or venues have books of this symbol, too, and this is the one that "
+                                  "changed last: choose with source= and venue=", BookWarning, 4)
                 if code in BAR_WARNINGS:
                     warnings.warn(BAR_WARNINGS[code], BarWarning, 4)
             lag = response.getheader("Sluice-Lag-Ms", "0")

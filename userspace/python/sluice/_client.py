@@ -291,6 +291,7 @@ class Client:
     def book(self, symbol: str, at: Time = None, *, depth: int | None = None, **options: object) -> Answer:
         """The order book, now or at a time, with a row for each level.
 
+        Of several books, it gives the one that changed last and a BookWarning. `source` and `venue` choose one.
         A doubtful book raises IncompleteError. With `allow_doubtful=True` it only gives a GapWarning.
         """
         return self._ask("/book", options, symbol=symbol, at=at, depth=depth)

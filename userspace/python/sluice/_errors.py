@@ -124,6 +124,10 @@ class BarWarning(UserWarning):
     """Bars may not be what you meant: stored bars were left out, a day may count twice, or the days are UTC's."""
 
 
+class BookWarning(UserWarning):
+    """A symbol has books of several sources or venues, and the query has not chosen one."""
+
+
 class CutWarning(UserWarning):
     """A bar may lack events, because the range begins or ends within its period."""
 

@@ -183,12 +183,13 @@ def for_stream(batch: Any) -> Any:
 def ladder(batch: Any) -> Any:
     """The bids of a book and then its asks, each from the best level on."""
     rows = []
-    books = batch.select(["symbol", "bids", "asks", "attributes"]).to_pylist()
+    books = batch.select(["symbol", "source", "venue", "bids", "asks", "attributes"]).to_pylist()
     for book, time in zip(books, batch.column("time").cast(pa.int64()).to_pylist()):
         if doubt := dict(book["attributes"] or ()).get("doubtful"):
             warnings.warn(f"the book is doubtful: {doubt}", GapWarning)
-        rows += [{**level, "time": time, "symbol": book["symbol"], "side": side, "level": n}
+        rows += [{**book, **level, "time": time, "side": side, "level": n, "doubtful": bool(doubt)}
                  for side in ("bid", "ask") for n, level in enumerate(book[side + "s"] or (), 1)]
     return pa.RecordBatch.from_pylist(rows, pa.schema([
         batch.schema.field("time"), ("symbol", pa.string()), ("side", pa.string()), ("level", pa.int32()),
-        *batch.schema.field("bids").type.value_type]))
+        *batch.schema.field("bids").type.value_type,
+        ("source", pa.string()), ("venue", pa.string()), ("doubtful", pa.bool_())]))

@@ -17,6 +17,9 @@
 #define MOMENT_BYTES_MAX (256u << 20)
 /* No collector keeps more levels within the range, so earlier snapshots are not tried for more. */
 #define KEPT_DEPTH_MAX (EVENT_LEVELS_MAX / 2)
+/* The search for other books goes back beyond the snapshot, but no further than this. */
+#define RECENT_EVENTS 200u
+#define RECENT_NS     (86400 * NS_PER_S)
 
 /* --- which events ----------------------------------------------------------------------------- */
 
@@ -526,6 +529,31 @@ static int check_gaps(struct rebuilding *r, uint64_t began_ns)
     return 0;
 }
 
+static int on_recent(void *arg, const struct event_out *event)
+{
+    struct rebuilding *r = arg;
+
+    (void)book_belongs(r, event, &(struct book_event){ 0 });
+    return r->state.facts.has_others;
+}
+
+/* Looks for other books before a recent snapshot. Feeds that send only snapshots replace one
+ * another in the answer, although none has an event after the other's snapshot. */
+static int find_others(struct rebuilding *r)
+{
+    const struct book_facts *f = &r->state.facts;
+    const bool is_named = r->query.sources > 0 && r->market->request->book_venue[0] != '\0';
+    const struct tiers_hole *hole = NULL; /* the book needs no pack that is lost there */
+    struct query q = r->query;
+
+    if (is_named || f->has_others || f->snapshot.index == 0 || f->changes >= RECENT_EVENTS)
+        return 0;
+    q.from_ns = f->from_ns - MIN(f->from_ns, RECENT_NS);
+    q.to_ns = f->from_ns;
+    q.hole = &hole;
+    return market_read(r->market, &q, true, RECENT_EVENTS - f->changes, on_recent, r);
+}
+
 static int rebuild(struct rebuilding *r)
 {
     struct market *m = r->market;
@@ -576,7 +604,9 @@ int book_prepare(struct market *m)
     if (e == 0 && m->query->gaps.count != NULL)
         e = check_gaps(&r, began_ns);
     if (e == 0 && r.newest.out.index != 0)
-        e = book_write(&m->events, &r.state, &r.newest.out, m->request->book_depth, r.complete_ns);
+        e = find_others(&r)
+                ?: book_write(&m->events, &r.state, &r.newest.out, m->request->book_depth,
+                              r.complete_ns);
     event_copy_fini(&r.newest);
     event_list_fini(&r.moment);
     book_state_fini(&r.state);

@@ -223,6 +223,13 @@ void book_read_doubt(const struct event_out *book, char *ret, size_t room)
     snprintf(ret, room, "%.*s", (int)wire_left(&doubt), (const char *)doubt.at);
 }
 
+bool book_read_has_others(const struct event_out *book)
+{
+    const struct wire note = book_attribute(wire_init(book->event, book->event_bytes), "note");
+
+    return wire_left(&note) > 0;
+}
+
 int book_write(struct event_list *to, const struct book_state *state,
                const struct event_out *newest, uint32_t depth, uint64_t complete_ns)
 {

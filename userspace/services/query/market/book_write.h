@@ -18,5 +18,7 @@ int book_write(struct event_list *to, const struct book_state *state,
                const struct event_out *newest, uint32_t depth, uint64_t complete_ns);
 /* Reads from an event of book_write() why the book is doubtful; "": it is not. */
 void book_read_doubt(const struct event_out *book, char *ret, size_t room);
+/* Reads from such an event whether other sources or venues have books of its symbol, too. */
+bool book_read_has_others(const struct event_out *book);
 
 #endif

@@ -50,6 +50,7 @@ struct query_stream {
     bool has_slice; /* its last rows are for the server, once the task has ended */
     const char *(*type_name)(unsigned type); /* on the slice's thread */
     char doubt[256];                         /* why the answer's book is doubtful, or "" */
+    bool has_other_books;                    /* that book's symbol */
     uint64_t lag_ns;                         /* of this node, before the query began */
     uint64_t asked_ns;                       /* Unix */
     enum query_route route;
@@ -96,8 +97,10 @@ static int on_event(void *arg, const struct event_out *event)
     struct query_stream *q = arg;
     int e;
 
-    if (q->query.request.market == sluice_v1_QueryRequest_Market_BOOK)
+    if (q->query.request.market == sluice_v1_QueryRequest_Market_BOOK) {
         book_read_doubt(event, q->doubt, sizeof q->doubt);
+        q->has_other_books = book_read_has_others(event);
+    }
     e = export_event(q->export, event, q->type_name);
     return e ?: relay_pass(&q->relay);
 }
@@ -314,7 +317,7 @@ static const char *list_warnings(const struct query_stream *stream, const char *
                                  char ret[WARNINGS_BYTES])
 {
     const struct live_query *q = &stream->query;
-    const char *codes[6 + BAR_WARNINGS] = { "" };
+    const char *codes[7 + BAR_WARNINGS] = { "" };
     size_t n = 0, used = 0;
 
     if (q->end.warning[0] != '\0')
@@ -325,6 +328,8 @@ static const char *list_warnings(const struct query_stream *stream, const char *
         codes[n++] = "doubtful-book";
     if (q->end.withdrawal != 0)
         codes[n++] = "withdrawn";
+    if (stream->has_other_books)
+        codes[n++] = "other-books";
     if (q->end.has_misfits)
         codes[n++] = "misfits";
     if (q->has_unread_dates)
