@@ -7,7 +7,9 @@ import random
 import urllib.error
 import urllib.parse
 import urllib.request
+from collections.abc import Callable
 from fractions import Fraction
+from typing import Any
 
 import pytest
 
@@ -243,8 +245,10 @@ def event_of(t, number):
                                    cancels=t.cancels, corrects=t.corrects))
     else:
         t.conditions = ""
-        e.quote.MergeFrom(ev.Quote(bid_price=int(t.price * 100), ask_price=int(t.ask * 100), price_scale=2,
-                                   bid_venue=t.venue, sequence=t.sequence))
+        scale = 2 + number % 2
+        e.quote.MergeFrom(ev.Quote(bid_price=int(t.price * 10**scale), ask_price=int(t.ask * 10**scale),
+                                   price_scale=scale, bid_venue=t.venue, ask_venue=t.ask_venue, sequence=t.sequence,
+                                   currency=t.currency))
     return e.SerializeToString()
 
 
@@ -359,6 +363,73 @@ def test_random_histories(seed, piece, monkeypatch):
                      for word in ("--bars" if name == "length" else "--" + name, value) if word != "true"]
             words += ["--dir", node.data, "--config", node.config] * (number % 2)
             expect_rows(node.cli("query", "--format", "csv", *words).stdout.decode(), wanted, words)
+
+
+def make_quotes(r: random.Random) -> list[Tick]:
+    """Bursts of quotes, of which some arrive days late. The symbols differ in how often a side is missing."""
+    mixes = {"SIDES": "bbbaaawe", "WHOLE": "w" * 12 + "bae", "APART": "ba", "MONEY": "bbaaw", "ABROAD": "bbaaw"}
+    ticks = []
+    for _ in range(540):
+        symbol = r.choice([*mixes, "SIDES"])
+        ns = clock(NEW_YORK, r.choice(DATES), r.choice([10, 10, 15.99, 19.5])) + r.choice([0, 1, S, 20 * S, 61 * S])
+        for _ in range(r.choice([1, 1, 2, 6]) if symbol != "APART" else r.random() < 0.5):
+            kind = r.choice(mixes[symbol])
+            bid, ask = (Fraction(r.randrange(1, 2000), 100) * (kind in kinds) for kinds in ("bw", "aw"))
+            ticks.append(Tick(ns, symbol, r.choice("aab"), bid, ask=ask, sequence=r.randrange(3),
+                              venue=r.choice(["XNYS", "ARCX"]) * bool(bid),
+                              ask_venue=("XTKS" if symbol == "ABROAD" else "XNAS") * bool(ask),
+                              currency=r.choice(["", "USD", "USD"]) if symbol == "MONEY" else ""))
+    ticks.sort(key=lambda t: t.ns + r.choice([0] * 3 + [r.randrange(9 * DAY)]))
+    first_ns = clock(NEW_YORK, DATES[0], 10)
+    for symbol, apart_ns in ("WEEK", 7 * DAY), ("LONGER", 7 * DAY + 1):
+        ticks.insert(0, Tick(first_ns + apart_ns, symbol, "a", ask=Fraction(3), ask_venue="XNAS"))
+        ticks.append(Tick(first_ns, symbol, "a", Fraction(1), ask=Fraction(0), venue="XNYS"))
+    return ticks
+
+
+@pytest.mark.parametrize("seed, piece", enumerate([0, 12] + [0, 0, 1, 3, 40] * FULL))
+def test_one_sided_quotes(seed: int, piece: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    """bars combine bids and asks in open, sealed and packed segments, also in pieces and after a withdrawal"""
+    monkeypatch.setenv("SLUICE_BARS_PIECE", str(piece))
+    r = random.Random(seed)
+    ticks = make_quotes(r)
+    node = market("sides-%d" % seed, log__pack_padded_after_s=3600)
+    patterns: dict[str, Callable[[Tick], bool]] = {
+        '{"currency": ["USD"]}': lambda t: t.currency == "USD",
+        '{"bidVenue": ["XNYS", {"exists": false}]}': lambda t: t.venue != "ARCX"}
+
+    def compare(*more: str) -> None:
+        for number in range(8 if more else 50):
+            choices: dict[str, list[Any]] = {
+                "symbol": [t.symbol for t in ticks], "source": ["a", "b"], "session": ["regular"],
+                "from": [t.ns for t in ticks], "to": [t.ns + 1 for t in ticks]}
+            options = {name: r.choice(values) for name, values in choices.items() if number > 3 and r.random() < 0.3}
+            if options.get("from", 0) >= options.get("to", 2**64):
+                del options["to"]
+            q = Question({"length": r.choice(["1s", "1m", "1h", "1d"]), **options,
+                          "price": ["bid", "ask", "mid", "spread"][number % 4]})
+            pattern = r.choice(list(patterns)) if number % 5 == 4 else None
+            asked = {**({} if q.session else {"time-zone": "UTC"}), **parameters(q),
+                     **({"where": pattern} if pattern else {})}
+            words = [word for name, value in asked.items()
+                     for word in ("--bars" if name == "length" else "--" + name, value)]
+            csv = node.cli("query", "--format", "csv", *words, *more).stdout.decode() if more else get(node, **asked)[1]
+            expect_rows(csv, q.answer([t for t in ticks if not pattern or patterns[pattern](t)]), asked)
+
+    with node:
+        load(node, ticks)
+        wait_until(lambda: len(glob.glob(node.data + "/log/*.idx")) >= 2, "segments have indexes")
+        compare()
+        expect_equal([len(bars(node, symbol, "1m --price mid")) for symbol in ("WEEK", "LONGER")], [1, 0], "a week")
+    node.configure({**node.keys, "log.pack_padded_after_s": 0})
+    with node:
+        wait_until(lambda: len(glob.glob(node.data + "/log/0*.seg")) == 1, "the segments are packed")
+        compare()
+        compare("--dir", node.data, "--config", node.config)
+        first, last = ticks[300].place[0], ticks[700].place[0]
+        node.insist("withdraw", "add", "a", "1-%d" % first, "1-%d" % last, "--yes", "--while-running")
+        ticks = [t for t in ticks if t.source != "a" or not first <= t.place[0] <= last]
+        compare()
 
 
 def pump(node, events, step):

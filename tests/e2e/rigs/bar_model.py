@@ -33,6 +33,8 @@ class Tick:
     place: tuple = ()              # in the log
     correction: tuple = ()         # of a corrected trade: the place of the correction whose values it has
     trades: int = 1                # how many trades it counts as in a bar
+    ask_venue: str = ""            # `venue` is that of a quote's bid
+    currency: str = ""
 
 
 def clock(zone, date, hours=0.0):
@@ -86,6 +88,27 @@ def in_order(ticks):
     return [groups[t.ns, t.source].pop() for t in ticks]
 
 
+def combined(quotes: list[Tick]) -> list[Tick]:
+    """Each one-sided quote gets the other side, if its source's last quote with different sides has only that one."""
+    def sides(t: Tick) -> tuple[bool, bool]:
+        return bool(t.price), bool(t.ask)
+
+    result = []
+    before: dict[tuple[str, str], list[Tick]] = collections.defaultdict(list)
+    for t in in_order(quotes):
+        other = next((o for o in reversed(before[t.symbol, t.source]) if sides(o) != sides(t)), t)
+        before[t.symbol, t.source].append(t)
+        if other.currency != t.currency or t.ns - other.ns > 7 * DAY:
+            result.append(t)
+        elif (sides(t), sides(other)) == ((True, False), (False, True)):
+            result.append(dataclasses.replace(t, ask=other.ask, ask_venue=other.ask_venue))
+        elif (sides(t), sides(other)) == ((False, True), (True, False)):
+            result.append(dataclasses.replace(t, price=other.price, venue=other.venue))
+        else:
+            result.append(t)
+    return result
+
+
 class Question:
     """options: the parameters of GET /bars, with from and to in nanoseconds. least: a pattern's lowest price."""
 
@@ -131,8 +154,9 @@ class Question:
             ticks = [t for t in amended(ticks) if self.least is None or t.price >= self.least]
         else:
             ticks = [dataclasses.replace(t, price={"bid": t.price, "ask": t.ask, "mid": (t.price + t.ask) / 2,
-                                                   "spread": t.ask - t.price}[which])
-                     for t in ticks if (t.price or which == "ask") and (t.ask or which == "bid")]
+                                                   "spread": t.ask - t.price}[which],
+                                         venue=(t.ask_venue or t.venue) if which == "ask" else (t.venue or t.ask_venue))
+                     for t in combined(ticks) if (t.price or which == "ask") and (t.ask or which == "bid")]
         return [t for t in ticks if t.ns < self.options.get("to", 2**64) and self.time_of(t) is not None and
                 t.source == self.options.get("source", t.source) and t.symbol == self.options.get("symbol", t.symbol)]
 

@@ -628,7 +628,7 @@ int amendments_find(struct making *m)
 
             change->trade.rule = conditions_rule(&m->conditions, text.at, wire_left(&text));
         }
-        e = making_stale(m, change->time_ns);
+        e = bar_cover_add_minute(&m->stale, change->time_ns);
     }
     return e;
 }

@@ -48,6 +48,15 @@ int bar_cover_add(struct bar_cover *c, struct bar_span span)
     return 0;
 }
 
+int bar_cover_add_minute(struct bar_cover *c, uint64_t ns)
+{
+    const uint64_t from_ns = ns - ns % INDEX_MINUTE_NS;
+
+    return bar_cover_add(c,
+                         (struct bar_span){ .from_ns = from_ns,
+                                            .until_ns = from_ns + MIN(INDEX_MINUTE_NS, ~from_ns) });
+}
+
 /* The wanted span includes its until_ns. */
 static int find_meeting(const void *wanted, const void *span)
 {

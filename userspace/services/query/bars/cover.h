@@ -25,6 +25,8 @@ struct bar_cover {
 };
 
 int bar_cover_add(struct bar_cover *c, struct bar_span span);
+/* Adds the minute of this moment, with the key 0. */
+int bar_cover_add_minute(struct bar_cover *c, uint64_t ns);
 /* Sorts and joins the spans. Call it between the last bar_cover_add() and bar_cover_meets(). */
 void bar_cover_merge(struct bar_cover *c);
 /* Does it have a moment from first_ns to last_ns, which is included? */

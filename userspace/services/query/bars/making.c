@@ -201,15 +201,6 @@ int making_currency(const struct making *m, struct bar *b, uint32_t currency)
         currency_text(other, currency));
 }
 
-int making_stale(struct making *m, uint64_t ns)
-{
-    const uint64_t from_ns = ns - ns % INDEX_MINUTE_NS;
-
-    return bar_cover_add(&m->stale,
-                         (struct bar_span){ .from_ns = from_ns,
-                                            .until_ns = from_ns + MIN(INDEX_MINUTE_NS, ~from_ns) });
-}
-
 /* --- parts ------------------------------------------------------------------------------------ */
 
 int making_look_at_clock(const struct making *m)

@@ -218,8 +218,6 @@ static inline void making_period(struct making *m, const struct calendar *c, uin
 int making_conditions(struct making *m);
 /* Gives a bar this currency, which may be 0. It refuses a second one. */
 int making_currency(const struct making *m, struct bar *b, uint32_t currency);
-/* Notes that the trades of this minute have to be scanned. */
-int making_stale(struct making *m, uint64_t ns);
 
 /* Returns 0, 1 if the query is late, or -ECANCELED. */
 int making_look_at_clock(const struct making *m);

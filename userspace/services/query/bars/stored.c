@@ -688,7 +688,7 @@ static int note_divided_minutes(struct making *m)
 
     for (uint32_t i = 0; e == 0 && i < m->cover.n; i++)
         if (m->cover.at[i].until_ns % INDEX_MINUTE_NS != 0)
-            e = making_stale(m, m->cover.at[i].until_ns);
+            e = bar_cover_add_minute(&m->stale, m->cover.at[i].until_ns);
     return e;
 }
 

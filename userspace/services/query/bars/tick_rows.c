@@ -69,7 +69,8 @@ static int use_texts(struct merging *g, const struct scan_row *row)
 
     g->currency = detail_currency(d, g->is_of_quotes ? QUOTE(currency) : TRADE(currency));
     return e
-               ?: venues_find(g->making, d, g->is_of_quotes ? ticks_quote_venue(d) : TRADE(venue),
+               ?: venues_find(g->making, d,
+                              g->is_of_quotes ? ticks_quote_venue(g->making, d) : TRADE(venue),
                               &g->venue, &g->calendar);
 }
 
@@ -188,11 +189,9 @@ static int add_scan(void *arg, struct scan *s)
     return e;
 }
 
-/* The fields of the detail that the bars need. A venue matters only to calendars, to a table of
- * conditions and to stored bars. */
-static uint32_t fields_of(const struct making *m)
+/* A venue matters only to calendars, to a table of conditions and to stored bars. */
+uint32_t tick_rows_fields(const struct making *m, sluice_v1_QueryRequest_Price price)
 {
-    const sluice_v1_QueryRequest_Price price = m->request->bar_price;
     const bool needs_venue = (m->calendars != NULL && m->calendar == NULL) ||
                              m->request->bar_conditions[0] != '\0' || m->has_stored_venues;
 
@@ -226,7 +225,8 @@ int tick_rows_add(struct adding *a, struct making *m, const struct part_list *st
                                  .from_ns = from_ns,
                                  .to_ns = to_ns,
                                  .fields = EVENT_TOP_BIT(sluice_v1_Event_source_tag) |
-                                           fields_of(m) | (reads_attributes ? SCAN_ATTRIBUTES : 0),
+                                           tick_rows_fields(m, rules.price) |
+                                           (reads_attributes ? SCAN_ATTRIBUTES : 0),
                                  .order = SCAN_BY_SYMBOL,
                                  .takes_range = !m->names_symbols,
                                  .keeps_unmatched = m->changes.n > 0 ? ROW_HAS_TRADE_ID : 0,

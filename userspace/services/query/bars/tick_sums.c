@@ -109,7 +109,7 @@ INLINE enum tick_use read_tick(const struct chunk *c, uint32_t at,
     __int128 halves = 2 * (__int128)wire_unzigzag(q.bid_price);
 
     if (!is_trade && !ticks_quote_halves(&q, which, &halves))
-        return TICK_ABSENT;
+        return TICK_SINGLE; /* an earlier quote may have the side that it lacks */
     *ret = (struct tick){ .price = (int64_t)halves, .size = is_trade ? q.bid_size : 0 };
     return is_uniform || adjust_tick(c, at, is_trade, ret) ? TICK_SIMPLE : TICK_SINGLE;
 }

@@ -3,7 +3,7 @@
  * these answer the query. Everywhere else it scans stripes (tick_rows.c).
  *
  * The minutes that may have second copies of trades are left out of both. Their trades come from
- * the layer that says what stands (standing.h).
+ * the layer that says what stands (standing.h). Quotes that lack a side come from one_sided.h.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -12,6 +12,7 @@
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "proto/event.pb.h"
+#include "query/bars/one_sided.h"
 #include "query/bars/overlaps.h"
 #include "query/bars/patch.h"
 #include "query/bars/row_kinds.h"
@@ -40,6 +41,7 @@ struct adding {
     struct bar_cover times; /* making.contested of all symbols together */
     bool reads_contested;
     int error; /* of such a trade; the engine would take it for its own */
+    struct one_sided one_sided;
 };
 
 /* --- single events ---------------------------------------------------------------------------- */
@@ -165,13 +167,12 @@ static int on_trade(void *arg, const struct event_out *event, bool matches)
     return e < 0 ? e : take_trade(a, &d, change == NULL ? &t : &change->trade, event->time_ns);
 }
 
-static int add_quote(struct making *m, const struct detail *d, uint64_t ns)
+int ticks_place_quote(struct making *m, const struct detail *d, uint64_t ns, bool counts,
+                      struct bar_price *ret_price, struct bar **ret)
 {
-    const uint64_t *n = d->number;
-    const struct tick_quote q = { n[QUOTE(bid_price)], n[QUOTE(bid_size)], n[QUOTE(ask_price)],
-                                  n[QUOTE(ask_size)] };
-    const uint32_t scale = (uint32_t)n[QUOTE(price_scale)];
-    struct bar_price p = { .ns = ns, .sequence = n[QUOTE(sequence)], .source = d->source };
+    const struct tick_quote q = ticks_quote(d->number);
+    const uint32_t scale = (uint32_t)d->number[QUOTE(price_scale)];
+    struct bar_price p = { .ns = ns, .sequence = d->number[QUOTE(sequence)], .source = d->source };
     const struct calendar *c;
     struct bar *b;
     int e;
@@ -179,16 +180,31 @@ static int add_quote(struct making *m, const struct detail *d, uint64_t ns)
     if (scale > DECIMAL_SCALE_MAX || !ticks_quote_halves(&q, m->request->bar_price, &p.price))
         return 0;
     p.price = ticks_price(p.price, scale);
-    e = venues_find(m, d, ticks_quote_venue(d), &p.venue, &c);
+    e = venues_find(m, d, ticks_quote_venue(m, d), &p.venue, &c);
     e = e ?: ticks_find_bar(m, d->symbol, c, ns, ns, &b);
     if (e <= 0)
         return e;
     if ((e = making_currency(m, b, detail_currency(d, QUOTE(currency)))) < 0)
         return e;
-    m->result->events++;
-    b->trades++;
+    m->result->events += counts;
+    b->trades += counts;
     bar_add_high_low(b, p.price, p.price);
-    return bar_add_open_close(&m->set, b, p, p);
+    *ret_price = p;
+    *ret = b;
+    return 1;
+}
+
+static int add_quote(struct adding *a, const struct detail *d, uint64_t ns)
+{
+    struct making *m = a->making;
+    struct bar_price p;
+    struct bar *b;
+
+    if (ticks_quote_lacks(m, d->number))
+        return one_sided_note(&a->one_sided, d, ns);
+    const int e = ticks_place_quote(m, d, ns, true, &p, &b);
+
+    return e <= 0 ? e : bar_add_open_close(&m->set, b, p, p);
 }
 
 int ticks_take_detail(struct adding *a, const struct detail *d, uint64_t ns)
@@ -196,7 +212,7 @@ int ticks_take_detail(struct adding *a, const struct detail *d, uint64_t ns)
     struct trade t;
 
     if (a->making->query.type[0] == sluice_v1_EventType_QUOTE)
-        return add_quote(a->making, d, ns);
+        return add_quote(a, d, ns);
     return is_taken_now(a, d, ns) && making_trade(a->making, d, &t) ? take_trade(a, d, &t, ns) : 0;
 }
 
@@ -209,7 +225,7 @@ int ticks_take_event(void *adding, const struct event_out *event, bool matches)
         return on_trade(adding, event, matches);
     const int e = matches ? making_detail(m, event, sluice_v1_Event_quote_tag, &d) : 0;
 
-    return e == 1 ? add_quote(m, &d, event->time_ns) : e;
+    return e == 1 ? add_quote(adding, &d, event->time_ns) : e;
 }
 
 static int add_stripes(void *arg, const struct part_list *stripes, uint64_t from_ns, uint64_t to_ns)
@@ -465,6 +481,7 @@ int ticks_add(struct making *m)
     bool has_ties = false;
     struct adding a = {
         .making = m,
+        .one_sided = { .making = m },
         .minutes_suffice = m->query.type[0] == sluice_v1_EventType_TRADE &&
                            m->periods.length_s % 60 == 0 && !m->request->bar_vwap &&
                            !m->cover.divides_minutes && m->request->bar_conditions[0] == '\0' &&
@@ -474,7 +491,7 @@ int ticks_add(struct making *m)
                 ? find_contested(&a)
                 : 0;
 
-    e = e ?: add_ticks(&a);
+    e = e ?: add_ticks(&a) ?: one_sided_add(&a.one_sided);
 #ifdef PLANT_BARS_TIES_BY_SEGMENT
     a.has_sequences = false;
 #endif
@@ -484,12 +501,13 @@ int ticks_add(struct making *m)
 
         has_ties |= (b->open_is_tied || b->close_is_tied) && b->high != b->low;
         if (b->open_is_tied && b->high != b->low)
-            e = making_stale(m, b->open.ns);
+            e = bar_cover_add_minute(&m->stale, b->open.ns);
         if (e == 0 && b->close_is_tied && b->high != b->low)
-            e = making_stale(m, b->close.ns);
+            e = bar_cover_add_minute(&m->stale, b->close.ns);
     }
     if (e == 0 && has_ties)
         e = add_ticks(&a);
+    one_sided_fini(&a.one_sided);
     free(a.times.at);
     row_kinds_fini(&a.kinds);
     unpacked_put(a.patch);

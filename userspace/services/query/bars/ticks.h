@@ -1,6 +1,6 @@
 /*
- * ticks.h - what ticks.c shares with tick_rows.c, which adds the rows of stripes to their bars.
- * Their functions return as the steps of making.h.
+ * ticks.h - what ticks.c shares with tick_rows.c, which adds the rows of stripes to their bars, and
+ * with one_sided.c. Their functions return as the steps of making.h.
  */
 #ifndef SLUICE_STORE_BARS_TICKS_H
 #define SLUICE_STORE_BARS_TICKS_H
@@ -40,6 +40,13 @@ struct tick_quote {
     uint64_t bid_price, bid_size, ask_price, ask_size;
 };
 
+/* Takes the numbers of a Quote, by field. */
+static inline struct tick_quote ticks_quote(const uint64_t *n)
+{
+    return (struct tick_quote){ n[QUOTE(bid_price)], n[QUOTE(bid_size)], n[QUOTE(ask_price)],
+                                n[QUOTE(ask_size)] };
+}
+
 /* Twice the quote's price, in its scale. False if the quote lacks a side that the price needs. */
 static inline bool ticks_quote_halves(const struct tick_quote *q,
                                       sluice_v1_QueryRequest_Price which, __int128 *ret)
@@ -63,6 +70,14 @@ static inline bool ticks_quote_halves(const struct tick_quote *q,
     }
 }
 
+/* Does the quote with these numbers lack a side that the bars need? */
+static inline bool ticks_quote_lacks(const struct making *m, const uint64_t *number)
+{
+    const struct tick_quote q = ticks_quote(number);
+
+    return !ticks_quote_halves(&q, m->request->bar_price, &(__int128){ 0 });
+}
+
 /* So many halves of 10^-scale, in 10^-18 and rounded half to even. */
 static inline __int128 ticks_price(__int128 halves, unsigned scale)
 {
@@ -72,11 +87,18 @@ static inline __int128 ticks_price(__int128 halves, unsigned scale)
 }
 
 /* The field with the venue whose calendar a quote has. */
-static inline uint32_t ticks_quote_venue(const struct detail *d)
+static inline uint32_t ticks_quote_venue(const struct making *m, const struct detail *d)
 {
-    return detail_bytes(d, sluice_v1_Quote_bid_venue_tag) > 0 ? sluice_v1_Quote_bid_venue_tag
-                                                              : sluice_v1_Quote_ask_venue_tag;
+    if (m->request->bar_price == sluice_v1_QueryRequest_Price_ASK &&
+        detail_bytes(d, QUOTE(ask_venue)) > 0)
+        return QUOTE(ask_venue);
+    return detail_bytes(d, QUOTE(bid_venue)) > 0 ? QUOTE(bid_venue) : QUOTE(ask_venue);
 }
+
+/* Finds a quote's price and bar, and widens the bar's high and low. With `counts`, the bar counts
+ * the quote. Returns 1, 0 if it has no price or no bar, or an error. */
+int ticks_place_quote(struct making *m, const struct detail *d, uint64_t ns, bool counts,
+                      struct bar_price *ret_price, struct bar **ret);
 
 /* Each adds one trade or quote. A trade's detail has not been cancelled or corrected. */
 int ticks_take_event(void *adding, const struct event_out *event, bool matches);
@@ -95,6 +117,8 @@ static inline bool ticks_are_ordinary(const struct making *m, uint32_t symbol, u
 }
 
 /* tick_rows.c */
+/* The fields of the detail that bars of this price need. */
+uint32_t tick_rows_fields(const struct making *m, sluice_v1_QueryRequest_Price price);
 int tick_rows_add(struct adding *a, struct making *m, const struct part_list *stripes,
                   uint64_t from_ns, uint64_t to_ns);
 

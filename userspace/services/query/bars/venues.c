@@ -83,8 +83,8 @@ static int check_event(void *arg, const struct event_out *event)
 
     if (e <= 0)
         return e;
-    return venues_find(m, &d, is_quote ? ticks_quote_venue(&d) : sluice_v1_Trade_venue_tag, &venue,
-                       &c);
+    return venues_find(m, &d, is_quote ? ticks_quote_venue(m, &d) : sluice_v1_Trade_venue_tag,
+                       &venue, &c);
 }
 
 /* A date begins where the known calendars begin it, and an eastern market may have closed by then.
