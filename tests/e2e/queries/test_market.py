@@ -12,7 +12,6 @@ import pytest
 import archive_rig
 from sluice_node import Node, ev, expect, expect_equal, free_port, stored, wait_until
 
-node: Node
 port = free_port()
 SYMBOLS = 3000  # so that the answers have several slices
 
@@ -43,7 +42,7 @@ def shared():
         lines = [json.dumps(dict(event, source="f", id=str(i))) for i, event in enumerate(events())]
         node.cli("send", "--history", "--json", "-", "--address", "127.0.0.1:%d" % node.port,
                  text="\n".join(lines).encode())
-        yield
+        yield node
 
 
 def get(path):
@@ -119,7 +118,7 @@ def test_a_crossed_book_says_so():
     expect(b"crossed" in node.cli("book", "X").stderr, "the remark")
 
 
-def send_books(symbol: str, *books: tuple[str, str, int, bool]) -> None:
+def send_books(node: Node, symbol: str, *books: tuple[str, str, int, bool]) -> None:
     """Each is a source, a venue, a second, and whether it is a snapshot."""
     lines = [json.dumps(dict(type="orderbook", source=source, venue=venue, id=f"{symbol}{second}", symbol=symbol,
                              timestamp=at(second), isSnapshot=is_snapshot, bids=[dict(price=second, size=1)]))
@@ -130,9 +129,10 @@ def send_books(symbol: str, *books: tuple[str, str, int, bool]) -> None:
 
 @pytest.mark.parametrize("only_snapshots", [False, True])
 @pytest.mark.parametrize("option, other", [("venue", ("f", "XB")), ("source", ("g", "XA"))])
-def test_books_never_alternate_in_silence(option: str, other: tuple[str, str], only_snapshots: bool) -> None:
+def test_books_never_alternate_in_silence(shared: Node, option: str, other: tuple[str, str],
+                                          only_snapshots: bool) -> None:
     symbol, books = f"TWO-{option}-{only_snapshots}", [("f", "XA"), other]
-    send_books(symbol, *((*books[n % 2], 1 + n, only_snapshots or n < 2) for n in range(4)))
+    send_books(shared, symbol, *((*books[n % 2], 1 + n, only_snapshots or n < 2) for n in range(4)))
     for n in range(4):
         source, venue = books[n % 2]
         path, words = f"book?symbol={symbol}&at={at(1 + n)}", ("book", symbol, "--at", at(1 + n))
@@ -142,15 +142,15 @@ def test_books_never_alternate_in_silence(option: str, other: tuple[str, str], o
         for form in "csv", "arrow", "parquet":
             with urllib.request.urlopen(f"http://127.0.0.1:{port}/{path}&format={form}") as answer:
                 assert answer.headers["Sluice-Warnings"] == ("other-books" if n else None)
-        for more in (), ("--dir", node.data):
-            done = node.cli(*words, "--format", "csv", *more)
+        for more in (), ("--dir", shared.data):
+            done = shared.cli(*words, "--format", "csv", *more)
             row, = csv.DictReader(io.StringIO(done.stdout.decode()))
             assert (row["source"], row["venue"], b"choose with" in done.stderr) == (source, venue, n > 0)
         assert "warnings" not in json.loads(get(f"{path}&{option}={book[option]}"))
 
 
-def test_a_feed_that_has_taken_over_stops_warning() -> None:
-    send_books("MOVED", ("f", "XA", 1, True), *(("g", "XA", second, True) for second in range(2, 203)))
+def test_a_feed_that_has_taken_over_stops_warning(shared: Node) -> None:
+    send_books(shared, "MOVED", ("f", "XA", 1, True), *(("g", "XA", second, True) for second in range(2, 203)))
     warnings = [json.loads(get("book?symbol=MOVED&at=" + at(second))).get("warnings") for second in (201, 202)]
     assert warnings == [["other-books"], None]
 
