@@ -432,6 +432,16 @@ def test_one_sided_quotes(seed: int, piece: int, monkeypatch: pytest.MonkeyPatch
         compare()
 
 
+def test_too_many_sides_at_one_timestamp(node: Node) -> None:
+    """the refusal names its cause, and bars that need no other side are still given"""
+    node.cli("send", "--address", "127.0.0.1:%d" % node.port, "--history", "--quiet", "--csv", "-", "--type", "quote",
+             "--source", "s", text=b"id,symbol,timestamp,bid_price\n" + b"".join(
+                 b"burst%d,BURST,2024-11-05T15:00:00Z,7\n" % n for n in range(2**18 + 1)))
+    status, text = get(node, symbol="BURST", length="1m", price="mid")
+    expect(status >= 400 and "have one timestamp" in text, status, text)
+    expect_equal(bars(node, "BURST", "1m --price bid"), ["2024-11-05T15:00Z,7,7,7,7,262145"], "the bids")
+
+
 def pump(node, events, step):
     with Stream(node.port, hello=False) as s:
         s.send(client_frame(1, wire.Hello(protocol=1, history=True).SerializeToString()))

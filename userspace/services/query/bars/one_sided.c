@@ -318,7 +318,7 @@ static int take_next(struct reading *r, const struct quote *q)
     if (e < 0)
         return e;
     if (r->moment_n == MOMENT_QUOTES_MAX)
-        return -E2BIG;
+        return r->making->symbols.n > 1 ? -E2BIG : -EOVERFLOW;
     if (!ALLOC_GROW(r->moment, r->moment_room, r->moment_n + 1))
         return -ENOMEM;
     r->moment[r->moment_n++] = *q;

@@ -4,7 +4,8 @@
  *
  * Thread:  that of the query.
  * Memory:  up to 35 MB for the series, and as much for the quotes of one timestamp.
- * Errors:  as the steps of making.h; -E2BIG beyond that memory.
+ * Errors:  as the steps of making.h; -E2BIG beyond that memory, or -EOVERFLOW if a single symbol
+ *          has too many quotes at one timestamp.
  */
 #ifndef SLUICE_STORE_BARS_ONE_SIDED_H
 #define SLUICE_STORE_BARS_ONE_SIDED_H
