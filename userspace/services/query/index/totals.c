@@ -232,7 +232,8 @@ static int write_rows(struct bits *b, size_t *room, const struct totals_header *
         if (i % TOTALS_GROUP_ROWS == 0) {
             const uint32_t at = (uint32_t)((b->at + 7) / 8);
 
-            memcpy(b->data + groups_at(h->kinds) + i / TOTALS_GROUP_ROWS * sizeof at, &at, sizeof at);
+            memcpy(b->data + groups_at(h->kinds) + i / TOTALS_GROUP_ROWS * sizeof at, &at,
+                   sizeof at);
             b->at = 8ull * at;
             before = (struct index_symbol){ 0 };
         }
