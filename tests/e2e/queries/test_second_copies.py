@@ -5,15 +5,17 @@ import io
 import itertools
 import json
 import os
+import subprocess
 import urllib.error
 import urllib.request
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 import pytest
 
 from product_answers import text_of
-from sluice_node import Node, free_port
+from sluice_node import BIN, Node, free_port, wait_until
+from wrong_clock import wrong_clock
 
 S, MS, DAY = 10**9, 10**6, 86400 * 10**9
 NOON = 1_709_640_000 * S  # on 5 March 2024, in UTC
@@ -253,3 +255,62 @@ def test_three_twins_around_midnight(node: Firm) -> None:
             node.load(*(sales(source, symbol, [0], midnight - 300_000 * (source not in late)) for source in order))
             days = [node.trades("--symbol", symbol, bound, midnight) for bound in ("--to", "--from")]
             assert days[0] + days[1] == node.trades("--symbol", symbol) == [(order[0], 0)]
+
+
+@pytest.mark.parametrize("pause_at_s", [25, 55])
+def test_a_takeover_with_new_ids_may_repeat_a_trade_by_chance(node: Firm, pause_at_s: int) -> None:
+    """The pause of ten seconds lies within a minute, or has its end."""
+    first = sales("feed", "A", range(200), NOON + (pause_at_s - 199) * S)
+    second = [{**e, "price": e["price"] + (e["tradeId"] != "100")}
+              for e in sales("vendor", "A", range(200), NOON + (pause_at_s + 10) * S)]
+    node.load(first, second)
+    assert node.count() == 400
+    node.load([{**e, "symbol": "B", "id": "B" + e["id"]} for e in first],
+              sales("vendor", "B", range(200), NOON + (pause_at_s + 10) * S))
+    assert "might count twice" in node.refusal("--symbol", "B", "--count")
+
+
+LONG = 40_000  # trades; the node cannot have sent so many before their reader goes on
+
+
+def answer_around(node: Firm, change: Callable[[], object]) -> tuple[int, list[int], str]:
+    """The exit code, the trades' numbers and the errors of a query whose reader pauses for a change."""
+    with subprocess.Popen([os.path.join(BIN, "sluice"), "query", "--json", "--symbol", "A", "--socket", node.socket],
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as query:
+        assert query.stdout
+        begun = query.stdout.read(1)
+        change()
+        rest, errors = query.communicate()
+    return query.returncode, [json.loads(line)["size"] - 1 for line in (begun + rest).splitlines()], errors.decode()
+
+
+def test_a_prune_during_an_answer_loses_no_trade_in_silence(node: Firm) -> None:
+    def load(events: list[Event]) -> Callable[[], object]:
+        """Returns what prunes these events."""
+        node.load(events)
+        end = str(node.status().commit_index + 1)
+        return lambda: node.cli("log", "prune", "--before", end, "--yes")
+
+    prune_others = load(sales("feed", "B", range(100)))
+    node.load(sales("feed", "C", range(LONG), NOON - 3 * DAY, MS))  # so that no segment has both A and B
+    prune_feed = load(sales("feed", "A", range(LONG)))
+    node.load(sales("vendor", "A", range(LONG)))
+    assert answer_around(node, prune_others) == (0, list(range(LONG)), "")
+    code, numbers, errors = answer_around(node, prune_feed)
+    assert code != 0 and "removed while they were read" in errors and numbers == list(range(len(numbers)))
+    assert node.groups("source", "--symbol", "A") == {"vendor": LONG}
+
+
+def test_twins_that_expire_during_an_answer_stay_in_it() -> None:
+    node = Firm("expiring")
+    for source, hours in ("feed", 30), ("vendor", 12):
+        node.start(wrong_clock(-3600 * hours))
+        node.load(sales(source, "A", range(LONG)))
+        node.stop()
+
+    def expire() -> None:
+        node.cli("config", "set", "retention.days.trade", "1", "--yes")
+        wait_until(lambda: node.groups("source") == {"vendor": LONG}, "the feed's trades have expired")
+
+    with node:
+        assert answer_around(node, expire) == (0, list(range(LONG)), "")

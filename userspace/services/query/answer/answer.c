@@ -364,6 +364,30 @@ static int give_count(const struct asking *a, const struct query_count *count)
     return sink->count(sink->arg, &m);
 }
 
+/* The totals and what does not stand are read one after the other. So this counts again if the log
+ * has lost its beginning meanwhile. */
+static int count_standing(struct asking *a, enum query_group group, struct query_count **ret,
+                          size_t *ret_n)
+{
+    struct parts *p = a->from->parts;
+    const struct query as_sent = a->query;
+    uint64_t first, before;
+    int e = parts_first(p, a->query.last, &first);
+
+    dates_apply(a->dates, &a->query);
+    do {
+        before = first;
+        free(*ret);
+        *ret = NULL;
+        if (a->query.overlaps != NULL)
+            overlaps_clear(a->query.overlaps);
+        e = e ?: dates_count(a->dates, p, &as_sent, group, ret, ret_n, a->result)
+            ?: standing_counts(p, &a->query, group, ret, ret_n, a->result)
+            ?: parts_first(p, a->query.last, &first);
+    } while (e == 0 && first > before);
+    return e;
+}
+
 static int give_counts(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
     static const enum query_group groups[] = {
@@ -377,13 +401,12 @@ static int give_counts(struct asking *a, char error[ANSWER_ERROR_BYTES])
     const enum query_group group = groups[a->request->what];
     struct query_count *counts = NULL, none = { 0 };
     size_t n = 0;
-    int e = find_dates(a, error)
-                ?: dates_count(a->dates, a->from->parts, &a->query, group, &counts, &n, a->result);
+    int e = find_dates(a, error);
 
-    if (e == 0 && !a->request->as_sent) {
-        dates_apply(a->dates, &a->query);
-        e = standing_counts(a->from->parts, &a->query, group, &counts, &n, a->result);
-    }
+    if (e == 0 && a->request->as_sent)
+        e = dates_count(a->dates, a->from->parts, &a->query, group, &counts, &n, a->result);
+    else if (e == 0)
+        e = count_standing(a, group, &counts, &n);
     if (e == 0 && n == 0 && a->request->what == sluice_v1_QueryRequest_What_COUNT &&
         !a->result->late && !a->result->full)
         e = give_count(a, &none);
@@ -507,6 +530,7 @@ const char *query_sentence(int e)
         return "the log is damaged where this query reads it; a running node now tries to repair "
                "it, so repeat the query (see sluice status, or sluice log verify)";
     case -ENOENT:
+    case -ESTALE:
         return "files of the log were removed while they were read: ask again";
     case -ETIME:
         return "the time of the query was over before it found its beginning";

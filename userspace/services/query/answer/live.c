@@ -138,8 +138,12 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
         from.type_name = log->type_names(log->arg);
     log->expiry(log->arg, &expiry);
     if (!q->has_begun)
-        q->withdrawn = expiry.withdrawn;
-    expiry.withdrawn = q->withdrawn;
+        q->expiry = expiry;
+    expiry.withdrawn = q->expiry.withdrawn;
+    if (!q->request.log_order) { /* a replay is told what has expired in front of it */
+        memcpy(expiry.since_ns, q->expiry.since_ns, sizeof expiry.since_ns);
+        expiry.since_ns_max = q->expiry.since_ns_max;
+    }
     parts_begin(parts, expiry.first);
     check_stale(q, parts);
     if (q->is_behind)

@@ -49,13 +49,13 @@ struct live_query {
     struct market *market;  /* of an answer about the state of the market */
     struct bars *bars;      /* of an answer with bars */
     uint64_t history;       /* of the log that has end.last_index */
-    const struct withdrawn *withdrawn; /* as the first slice has found it */
-    const struct tiers_hole *hole;     /* that a slice has left out, or NULL */
-    bool has_advanced;                 /* the request's `after` has moved */
-    struct query_cursor cursor;        /* of the first slice, until that is checked */
-    uint64_t log_epoch;                /* the caller may set it: as in struct query_cursor */
-    struct ingestion_id resume;        /* the position that end.warning names; index 0: none */
-    struct query_progress progress;    /* any thread may read it, also during a slice */
+    struct expiry expiry;   /* as the first slice has found it */
+    const struct tiers_hole *hole;  /* that a slice has left out, or NULL */
+    bool has_advanced;              /* the request's `after` has moved */
+    struct query_cursor cursor;     /* of the first slice, until that is checked */
+    uint64_t log_epoch;             /* the caller may set it: as in struct query_cursor */
+    struct ingestion_id resume;     /* the position that end.warning names; index 0: none */
+    struct query_progress progress; /* any thread may read it, also during a slice */
     struct dates dates;
     struct standing standing;
     struct overlaps *overlaps;

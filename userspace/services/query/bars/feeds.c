@@ -102,15 +102,18 @@ static int walk_row(void *walk, uint32_t row, const struct index_symbol *s)
     return e ?: c.error;
 }
 
-static int name_reporter(struct names *names, const struct index_kind *k, struct reporter *ret)
+static int name_reporter(const struct feeds_walk *w, const struct index_kind *k,
+                         struct reporter *ret)
 {
+    struct names *names = w->names;
     const int64_t source = names_get(names, 0, k->source, k->source_bytes);
 
     if (source < 0)
         return (int)source;
     const char *exchange = trade_source_venue(names->at[source].text);
 
-    *ret = (struct reporter){ feeds_hash(&names->at[source]), (uint32_t)source, k->venue };
+    *ret = (struct reporter){ feeds_hash(&names->at[source]), w->part->part->first,
+                              (uint32_t)source, k->venue };
     if (k->venue == VENUE_NONE)
         ret->venue = traits_venue((const uint8_t *)exchange, strlen(exchange));
     return 0;
@@ -124,7 +127,7 @@ int feeds_walk_index(void *walk, struct opened *o, uint64_t from_ns, uint64_t to
 
     w->part = o;
     for (uint32_t i = 0; e == 0 && i < x->header.kinds; i++)
-        e = opened_wants(o, i) ? name_reporter(w->names, &o->kind[i], &w->kind[i]) : 0;
+        e = opened_wants(o, i) ? name_reporter(w, &o->kind[i], &w->kind[i]) : 0;
     if (e != 0 || w->on_count == NULL || !opened_wants_any(o))
         return e;
     return query_symbol_rows(w->query, x, walk_row, w);
@@ -153,6 +156,7 @@ static int note(void *feeds, const struct index_symbol *s, struct reporter by,
     struct feed *feed = &f->at[*slot - 1];
 
     feed->minutes = minutes_join(feed->minutes, (struct minutes){ minute, minute + 1 });
+    feed->first_index = MIN(feed->first_index ?: UINT64_MAX, by.first);
     feed->venue = feed->venue == by.venue ? by.venue : VENUE_SEVERAL;
     feed->trades = (uint32_t)MIN(feed->trades + (uint64_t)count->events, UINT32_MAX);
     return 0;

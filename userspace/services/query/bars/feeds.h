@@ -70,6 +70,7 @@ struct feed {
     uint32_t symbol, source; /* numbers in feeds.symbols and feeds.names */
     struct minutes minutes;  /* no trade is outside these */
     struct minutes twins;    /* have the trades that were found in a rival, too */
+    uint64_t first_index;    /* nor in an earlier record */
     uint32_t trades;         /* about so many */
     uint32_t rivals, rivals_room;
     uint32_t rank; /* of its source in the setting; the best one has 0 */
@@ -143,6 +144,7 @@ static inline uint64_t feeds_hash(const struct name *source)
 /* A source and venue that an index has counted trades of. */
 struct reporter {
     uint64_t hash;   /* feeds_hash() of the source */
+    uint64_t first;  /* the first record of the index */
     uint32_t source; /* a number in the walk's `names` */
     uint8_t venue;   /* a code of traits.h; VENUE_NONE only if the source is no exchange */
 };

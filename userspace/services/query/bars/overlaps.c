@@ -643,6 +643,20 @@ static struct times next_range(const struct overlaps *o, uint64_t ns, bool newes
     return o->divides_days ? t : whole_days(t);
 }
 
+int overlaps_check_log(struct overlaps *o, struct parts *p, struct minutes ahead)
+{
+    uint64_t first = o->first;
+    int e = o->has_copies ? parts_first(p, o->query->last, &first) : 0;
+
+    for (uint32_t i = 0; e == 0 && first > o->first && i < o->feeds.contested_n; i++) {
+        const struct feed *f = &o->feeds.at[o->feeds.contested[i]];
+
+        e = f->first_index < first && minutes_meet(f->minutes, ahead) ? -ESTALE : 0;
+    }
+    o->first = first;
+    return e;
+}
+
 int overlaps_judge(struct overlaps *o, struct parts *p, uint64_t ns, bool newest_first,
                    struct query_result *result)
 {
@@ -655,7 +669,7 @@ int overlaps_judge(struct overlaps *o, struct parts *p, uint64_t ns, bool newest
         struct comparison c = { .overlaps = o, .parts = p, .result = result };
 
         forget_range(o);
-        const int e = judge_range(&c, &t, is_first);
+        const int e = parts_first(p, o->query->last, &o->first) ?: judge_range(&c, &t, is_first);
         const uint64_t length_ns = t.to_ns - t.from_ns;
 
         if (e == -ERESTART) {

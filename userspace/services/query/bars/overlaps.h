@@ -33,6 +33,7 @@ struct overlaps {
     uint64_t from_ns, to_ns; /* the judged range */
     uint64_t width_ns;       /* of the next one; 0: none was judged yet */
     bool divides_days;       /* because they have too many trades for a limited answer */
+    uint64_t first;          /* of the log: no record has been missed since it began there */
     struct feeds feeds;
     bool has_copies; /* some of its trades do not stand */
     /* Those trades, if they are few and all twins. That saves reading them again. */
@@ -59,6 +60,10 @@ int overlaps_judge(struct overlaps *o, struct parts *p, uint64_t ns, bool newest
                    struct query_result *result);
 /* Judges the query's whole range, so that a refusal comes before the answer's first row. */
 int overlaps_check(struct overlaps *o, struct parts *p, struct query_result *result);
+
+/* Returns -ESTALE if the log has lost records of a feed that has these minutes since it was judged.
+ * A dropped copy might then be the only one. */
+int overlaps_check_log(struct overlaps *o, struct parts *p, struct minutes ahead);
 
 /* The minutes in which a judged feed may have trades that do not stand. */
 static inline struct minutes overlaps_copies(const struct feed *f)

@@ -154,6 +154,7 @@ static int on_rows(void *arg, struct scan *scan, const struct scan_row *row, uin
     const struct scan_row *const end = row + n;
     int e = 0;
 
+    s->passed_ns = row->time_ns;
     if (s->changes.times == NULL && is_in_window(s, row->time_ns) &&
         is_in_window(s, end[-1].time_ns))
         return scan_give(scan, row, n, g->to);
@@ -178,6 +179,18 @@ static int on_rows(void *arg, struct scan *scan, const struct scan_row *row, uin
     return e;
 }
 
+static int check_log(const struct giving *g, uint64_t passed_ns)
+{
+    const struct query *q = g->query;
+    const bool falls = g->to->newest_first;
+
+    if (overlaps_of(q) == NULL)
+        return 0;
+    return overlaps_check_log(q->overlaps, g->parts,
+                              minutes_of(passed_ns != 0 && !falls ? passed_ns : q->from_ns,
+                                         passed_ns != 0 && falls ? passed_ns + 1 : q->to_ns));
+}
+
 int standing_read(struct standing *s, struct parts *p, const struct query *q,
                   struct query_reader *to, struct query_result *ret)
 {
@@ -197,11 +210,14 @@ int standing_read(struct standing *s, struct parts *p, const struct query *q,
     stage.rows = on_rows;
     stage.needs_unmatched = s->needs_unmatched;
     stage.arg = &g;
-    const int e = query_read(p, q, &stage, ret);
+    const uint64_t passed_ns = s->passed_ns;
+
+    *ret = (struct query_result){ 0 };
+    const int e = check_log(&g, passed_ns) ?: query_read(p, q, &stage, ret);
 
     ret->events = to->given;
     ret->full |= q->events_read_max > 0 && ret->events_read > q->events_read_max;
-    return g.error < 0 ? g.error : e;
+    return g.error < 0 ? g.error : e ?: check_log(&g, passed_ns);
 }
 
 /* --- counts ----------------------------------------------------------------------------------- */

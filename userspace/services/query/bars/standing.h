@@ -21,6 +21,7 @@ struct standing {
     struct changes changes;
     uint64_t from_ns, to_ns; /* the window */
     uint64_t width_ns;       /* of the next window; 0: the query has not begun */
+    uint64_t passed_ns;      /* a time that the reader has reached; 0: none */
     bool needs_unmatched;    /* a correction may make a trade match the pattern */
 };
 

@@ -445,10 +445,14 @@ static int meet(struct twins *t, const struct kept_id *k, const struct sale *s)
     const bool is_echo = k->values == values_of(s);
 
     if (feeds_day(a) == feeds_day(b) && minutes_meet(a->minutes, b->minutes)) {
+        const struct minutes shared = minutes_within(a->minutes, b->minutes);
+        int e = 0;
+
         for (const struct rival *r = a->rival; !is_echo && r < a->rival + a->rivals; r++)
             if (r->feed == s->report.feed)
-                return raise_doubt(t, &t->turn[r->rivalry].excused);
-        return is_echo ? t->to.on_doubt(t->to.arg, kept, s->report) : 0;
+                e = raise_doubt(t, &t->turn[r->rivalry].excused);
+        if (e != 0 || shared.end - shared.first > 1) /* a takeover may lie within one minute */
+            return is_echo ? t->to.on_doubt(t->to.arg, kept, s->report) : e;
     }
     const int64_t i = known < FEEDS_MAX ? names_get(&t->pairs, 0, pair, sizeof pair) : -E2BIG;
 

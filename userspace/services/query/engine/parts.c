@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -647,6 +648,16 @@ void parts_begin(struct parts *p, uint64_t first)
 {
     if (atomic_exchange(&p->first, first) != first)
         p->stale = true; /* a pack may lose its first segments */
+}
+
+int parts_first(struct parts *p, uint64_t last, uint64_t *ret)
+{
+    struct part_list list;
+    const int e = parts_get(p, last, &list);
+
+    *ret = list.n > 0 ? MAX(list.at[0]->first, atomic_load(&p->first)) : UINT64_MAX;
+    parts_put(&list);
+    return e;
 }
 
 void parts_rest(struct parts *p, uint64_t first)

@@ -118,6 +118,8 @@ bool parts_is_empty(const struct parts *p);
 
 /* The log begins with this record now, and segments below it may be removed. Any thread. */
 void parts_begin(struct parts *p, uint64_t first);
+/* The first record that parts_get() has now. */
+int parts_first(struct parts *p, uint64_t last, uint64_t *ret);
 /* Closes the open end if it begins below that record, and is removed. Never waits for queries. */
 void parts_rest(struct parts *p, uint64_t first);
 
