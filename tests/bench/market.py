@@ -40,7 +40,7 @@ for _ in range(5):
     begun = time.monotonic()
     rows = db.execute("select t.time, t.price, t.size, q.bid_price, q.bid_size, q.ask_price, q.ask_size from "
                       "read_parquet(?) t asof left join read_parquet(?) q on t.symbol = q.symbol and "
-                      "t.time >= q.time", sys.argv[1:]).to_arrow_table().num_rows
+                      "t.time > q.time", sys.argv[1:]).to_arrow_table().num_rows
     print(rows, 1000 * (time.monotonic() - begun))
 """
 random.seed(1)

@@ -65,9 +65,9 @@ def repeat(db: Any, events: int, symbols: int, path: str) -> dict[str, str]:
 
 
 def make_tables(db: Any, home: str, types: dict[str, str]) -> None:
-    """`n` counts in Sluice's order of ties: by sequence, then as in the log. A trade sees the quotes of its time."""
+    """`n` counts in Sluice's order of ties: by sequence, then as in the log. Trades precede quotes of their time."""
     db.execute("""create temp table numbered as select position, row_number() over (
-        order by timestamp, type = 'trade', sequence::ubigint nulls first, position) as n from ticks""")
+        order by timestamp, type = 'quote', sequence::ubigint nulls first, position) as n from ticks""")
     for kind, names in NUMBERS.items():
         numbers = ", ".join(f"{name}::{types[name]} as {name}" for name in names)
         db.execute(f"""create temp table {kind}s as

@@ -445,6 +445,27 @@ def numbers():
     assert client.query(source="none", columns=["time", "price"]).to_pandas().dtypes.equals(frame.dtypes[:2])
 
 
+def quote_ties():
+    """Both readings of equal timestamps are those of DuckDB's ASOF JOIN, or of pandas without DuckDB."""
+    luck = random.Random(5)
+    moments = [(symbol, NOW + ms * 10 ** 6) for ms in range(400) for symbol in ("TIE1", "TIE2")]
+    quotes = [dict(symbol=symbol, time=ns, bid_price=n + 1, bid_size=1, ask_price=n + 2, ask_size=1)
+              for n, (symbol, ns) in enumerate(moments) if luck.random() < 0.5]
+    trades = [dict(symbol=symbol, time=ns, price=n + 1, size=1)
+              for n, (symbol, ns) in enumerate(luck.choices(moments, k=1000))]
+    for rows in quotes[::2], trades, quotes[1::2]:
+        client.send(rows, source="ties")
+    t, q = pd.DataFrame(trades), pd.DataFrame(quotes)
+    for options, sign in ({}, ">"), ({"quote_ties": "none"}, ">"), ({"quote_ties": "all"}, ">="):
+        theirs = (duckdb.sql(f"select price, bid_price from t asof left join q on t.symbol = q.symbol "
+                             f"and t.time {sign} q.time").df() if len(ENGINES) > 1
+                  else pd.merge_asof(t.sort_values("time"), q, on="time", by="symbol", allow_exact_matches=sign != ">"))
+        ours = client.query(source="ties", with_quote=True, **options).to_pandas()
+        got, wanted = (frame.sort_values("price").bid_price.astype(float).fillna(0).tolist()
+                       for frame in (ours, theirs))
+        assert got == wanted and len(got) == len(trades)
+
+
 def questions():
     """Arguments reach the node, and its answers have the expected rows."""
     at = [pd.Timestamp(NOW + i * 10 ** 9 + 1, tz="UTC") for i in range(4)]

@@ -264,7 +264,7 @@ def test_described():
                 query += "&" * bool(query) + FEEDS
             if query.startswith(("calendar=", "listing-venue=")):
                 query += "&conditions=utp"
-            if query.startswith("quote-age-max="):
+            if query.startswith(("quote-age-max=", "quote-ties=")):
                 query += "&with-quote=true&columns=price"
             url = target + ("?" + query if query else "")
             for kind in resolve(operation["responses"]["200"])["content"]:

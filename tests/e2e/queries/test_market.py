@@ -75,7 +75,7 @@ def test_trades_come_with_their_quotes():
     expect_equal([(row["price"], row.get("askPrice"), row.get("quoteTime")) for row in rows], wanted, "the quotes")
     sent = everywhere("events?with-quote=true&as-sent=true&symbol=S0000&from=" + at(3), "query", "--with-quote",
                       "--as-sent", "--symbol", "S0000", "--from", at(3))
-    expect_equal([(row.get("price"), row.get("askPrice")) for row in sent], [(99, 4), (None, None)],
+    expect_equal([(row.get("price"), row.get("askPrice")) for row in sent], [(99, 2), (None, None)],
                  "a cancelled trade and its cancel")
     page = json.loads(get("events?with-quote=true&limit=2&after=" + rows[5]["ingestionId"]))
     expect_equal((page["events"], page["next"]), (rows[6:8], rows[7]["ingestionId"]), "a page")

@@ -1048,7 +1048,8 @@ def test_python_program(commit):
 
 
 # The changelog's upgrade steps that apply to a script: the text in its lines, and what replaces it.
-STEPS: dict[str, dict[str, str]] = {"commands": {}, "cluster": {}, "requests": {}}
+STEPS: dict[str, dict[str, str]] = {"commands": {"--with-quote": "--with-quote --quote-ties all"}, "cluster": {},
+                                    "requests": {"with-quote=true": "with-quote=true&quote-ties=all"}}
 # What an answer may lack, because by those steps a script no longer reads it, such as "[].earlier is gone".
 UNREAD: set[str] = set()
 

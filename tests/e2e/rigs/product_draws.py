@@ -277,6 +277,7 @@ class Draws:
     def of_joins(self, model: Model) -> Question:
         return self.filters(model, (), TRADE_PATTERNS) | self.options(
             with_quote=True, quote_age_max=self.maybe(0.4, self.luck.choice([S, 300 * S, DAY])),
+            quote_ties=self.maybe(0.4, self.luck.choice(["own", "none", "all"])),
             order=self.maybe(0.3, "newest"), as_sent=self.maybe(0.2, True))
 
     def of_bars(self, model: Model) -> Question:

@@ -262,8 +262,10 @@ class Model:
         return answer
 
     def with_quotes(self, q: Question) -> list[Row]:
+        """No trade may have an own quote. test_quote_ties.py has those."""
         def joined(trade: Row) -> Row:
-            before = [row for row in quotes[trade["symbol"], ] if row["time"] <= trade["time"]]
+            end = trade["time"] + (q.get("quote-ties") == "all")
+            before = [row for row in quotes[trade["symbol"], ] if row["time"] < end]
             before = [row for row in before if row["source"] == trade["source"]] or before
             if not before or "cancels" in trade or "corrects" in trade:
                 return trade

@@ -46,6 +46,7 @@ struct known {
     uint32_t slot;
     unsigned trade_id, cancels, corrects; /* 0: none */
     bool is_snapshot, has_no_prices;
+    bool is_vendors; /* a trade has a number as its venue, and a quote has an id of 24 bytes */
     unsigned sides, currency;
     unsigned levels;
     struct {
@@ -137,7 +138,7 @@ static uint8_t *put_book(uint8_t *to, const struct known *k)
 static void add(struct known k)
 {
     uint8_t event[512], detail[400], *to = detail;
-    char symbol[8];
+    char symbol[8], id[32];
 
     if (k.type == BOOK) {
         to = put_book(to, &k);
@@ -147,8 +148,8 @@ static void add(struct known k)
         to = wire_put_number(to, 1, k.sides != ASK ? price : 0);
         to = wire_put_number(to, 3, k.sides != BID ? price : 0);
         to = wire_put_number(wire_put_number(to, 5, m.n % 3), 10, k.sequence);
-    } else if (k.type == TRADE) {
-        to = put_name(wire_put_number(to, 1, 200), 5, 'V', k.source); /* so that they add up */
+    } else if (k.type == TRADE) { /* each source has its venue, so that they add up */
+        to = put_name(wire_put_number(to, 1, 200), 5, k.is_vendors ? '1' : 'V', k.source);
         to = wire_put_number(to, 7, k.sequence);
         to = put_name(put_name(put_name(to, 8, 't', k.trade_id), 12, 't', k.cancels), 13, 't',
                       k.corrects);
@@ -157,7 +158,8 @@ static void add(struct known k)
     const size_t detail_bytes = (size_t)(to - detail);
 
     to = put_name(wire_put_number(event, 1, k.type), 2, 'f', k.source);
-    to = wire_put_fixed64(put_name(to, 3, 'i', (unsigned)m.n + 1), 4, k.time_ns);
+    sprintf(id, "i%0*u", k.is_vendors && k.type == QUOTE ? 23 : 2, (unsigned)m.n + 1);
+    to = wire_put_fixed64(put_bytes(to, 3, id, strlen(id)), 4, k.time_ns);
     to = put_name(to, 5, 'S', k.symbol);
     if (!k.has_no_prices)
         to = put_bytes(to, k.type >= OWN ? sluice_v1_Event_custom_tag : 5 + k.type, detail,
@@ -396,6 +398,13 @@ static void withdraw(uint64_t first, uint64_t last)
     if (first > 0)
         assert_int_equal(withdrawn_replace(&list, &setting, UINT64_MAX), 0);
     m.expiry.withdrawn = list;
+}
+
+/* The join sees the quotes before this time, and a trade's own quote. */
+[[maybe_unused]] static uint64_t end_of_quotes(const struct known *trade,
+                                               const sluice_v1_QueryRequest *r)
+{
+    return trade->time_ns + (r->quote_ties == sluice_v1_QueryRequest_QuoteTies_ALL_TIES);
 }
 
 static bool is_withdrawn(const struct known *k)

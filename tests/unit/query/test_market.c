@@ -90,7 +90,7 @@ static void expect_quotes(const sluice_v1_QueryRequest *r)
         const size_t row = r->newest_first ? n - 1 - i : i;
         const struct known *const *of = in_force[trades[i]->symbol];
 
-        for (; q < quotes_n && quotes[q]->time_ns <= trades[i]->time_ns; q++) {
+        for (; q < quotes_n && quotes[q]->time_ns < end_of_quotes(trades[i], r); q++) {
             const struct known **last = in_force[quotes[q]->symbol];
 
             if (is_later(quotes[q], last[0]))
@@ -121,6 +121,7 @@ static void expect_ticks(unsigned questions)
         choose(&r, sluice_v1_QueryRequest_Market_WITH_QUOTE);
         r.newest_first = below(3) == 0;
         r.as_sent = i % 3 == 1;
+        r.quote_ties = below(4);
         r.limit = below(3) == 0 ? 1 + below(500) : 0;
         expect_quotes(&r);
     }
@@ -180,7 +181,7 @@ static void a_source_keeps_its_order_when_another_comes_between(void **state)
         unsigned source, sequence, last;
     } steps[] = { { 1, 5, 0 }, { 2, 1, 1 }, { 1, 3, 0 }, { 3, 0, 3 }, { 2, 0, 1 }, { 1, 6, 5 } };
 
-    add((struct known){ .type = TRADE, .symbol = 1, .source = 4, .time_ns = START });
+    add((struct known){ .type = TRADE, .symbol = 1, .source = 4, .time_ns = START + 1 });
     for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
         add((struct known){ QUOTE, 1, steps[i].source, .time_ns = START,
                             .sequence = steps[i].sequence });

@@ -115,6 +115,23 @@ static void expect_quote(const struct given *g, uint64_t age_ns)
     assert_ptr_equal(g->ask, quote != NULL && quote->sides == BID ? other : quote);
 }
 
+/* Of the symbol's quotes from `k` on, the one of the trade's record, or NULL. */
+static const struct known *own_quote(const struct known *trade, const struct known *k,
+                                     const struct known *const *next,
+                                     const sluice_v1_QueryRequest *r)
+{
+    const struct known *own = NULL;
+
+    if (!trade->is_vendors || trade->trade_id != 0 ||
+        r->quote_ties > sluice_v1_QueryRequest_QuoteTies_OWN_TIES)
+        return NULL;
+    for (; k != NULL; k = next[k - m.at])
+        if (k->is_vendors && k->time_ns == trade->time_ns && k->source == trade->source &&
+            k->sequence == trade->sequence && (own == NULL || k < trade))
+            own = k;
+    return own != NULL && fits(own, 0, trade->currency) ? own : NULL;
+}
+
 /* Checks the order of the given trades, and the quotes of one in `every`. */
 static void expect_given_quotes(const sluice_v1_QueryRequest *r, unsigned every)
 {
@@ -135,15 +152,20 @@ static void expect_given_quotes(const sluice_v1_QueryRequest *r, unsigned every)
                                                       : trade < before));
         if (trade->symbol < 20 && below(every) != 0)
             continue;
+        const struct known *own = own_quote(trade, first[trade->symbol], next, r);
+
         offered.n = 0;
-        for (const struct known *k = first[trade->symbol]; k != NULL; k = next[k - m.at])
-            if (k->time_ns <= trade->time_ns)
+        if (own != NULL)
+            offered.at[offered.n++] = own;
+        for (const struct known *k = first[trade->symbol]; own == NULL && k != NULL;
+             k = next[k - m.at])
+            if (k->time_ns < end_of_quotes(trade, r))
                 offered.at[offered.n++] = k;
         expect_quote(&m.given[i], (r->quote_age_ms_max ?: UINT32_MAX) * NS_PER_MS);
     }
 }
 
-static void expect_joins(unsigned questions)
+static void expect_joins(unsigned questions, bool as_sent)
 {
     static sluice_v1_QueryRequest r;
 
@@ -155,6 +177,8 @@ static void expect_joins(unsigned questions)
         r.newest_first = below(3) == 0;
         r.limit = below(4) == 0 ? 1 + below(below(2) ? 20 : 9000) : 0;
         r.quote_age_ms_max = below(3) == 0 ? 1 + below(5000) : 0;
+        r.as_sent = as_sent;
+        r.quote_ties = below(2) * below(4);
         m.takes_vectors = i % 2 == 0;
         for (const struct known *k = m.at; k < m.at + m.n; k++)
             trades += k->type == TRADE && is_chosen(k, &r, r.from_ns);
@@ -168,14 +192,37 @@ static void quotes_of_several_sources_currencies_and_sides_are_the_models(void *
 {
     add_mixed(39000, 1);
     pool_start(2);
-    expect_joins(32);
+    expect_joins(32, false);
     pool_stop();
 }
 
 static void files_of_one_time_are_joined_in_any_order_of_loading(void **state)
 {
     add_mixed(39000, 3);
-    expect_joins(24);
+    expect_joins(24, false);
+}
+
+/* Thousands of trades share a time, so batches and stripes end within it. The first time has no
+ * records, and in the last third the times come again. */
+static void a_trade_keeps_the_quote_of_its_record_and_no_other_of_its_time(void **state)
+{
+    for (unsigned i = 0; i < 39000; i++) {
+        const unsigned step = i < 9000 ? 0 : i < 21000 ? 1 : 2 + i % 9000 / 40;
+        const unsigned symbol = below(2) ? 1 + below(3) : 1 + below(JOINED_SYMBOLS);
+        const bool is_trade = below(2) == 0;
+
+        add((struct known){ is_trade ? TRADE : QUOTE, symbol, 1 + below(2),
+                            .time_ns = START + step * (symbol % 2 ? 1 : STEP_NS),
+                            .sequence = below(3), .trade_id = is_trade && below(8) == 0 ? i + 1 : 0,
+                            .is_vendors = step > 0 && below(8) > 0,
+                            .sides = symbol % 4 == 0 ? below(3) : BOTH,
+                            .currency = symbol % 3 == 0 ? below(3) : 0 });
+        if (i % 7000 == 6999)
+            pack_all(i % 14000 == 6999 ? SEALED_PACKED : SEALED_PLAIN);
+    }
+    pool_start(2);
+    expect_joins(32, true); /* numbers as venues do not show that the sources' trades differ */
+    pool_stop();
 }
 
 static void expire_more_trades(void)
@@ -242,6 +289,8 @@ int main(void)
             quotes_of_several_sources_currencies_and_sides_are_the_models, begin, end),
         cmocka_unit_test_setup_teardown(files_of_one_time_are_joined_in_any_order_of_loading, begin,
                                         end),
+        cmocka_unit_test_setup_teardown(
+            a_trade_keeps_the_quote_of_its_record_and_no_other_of_its_time, begin, end),
         cmocka_unit_test_setup_teardown(
             trades_that_expire_during_an_answer_leave_the_others_their_quotes, begin, end),
         cmocka_unit_test_setup_teardown(a_small_join_reads_no_old_quotes, begin, end),

@@ -273,8 +273,9 @@ class Client:
 
         Cancels and corrections are applied to their trades, and a trade that two sources have counts once, unless
         `as_sent` asks for every row as it was sent. A doubtful copy is refused: choose its `source`.
-        `with_quote` gives each trade with the quote that was in force. `options` are the other ones of
-        docs/read/query.md, such as `time_zone="UTC"`, `order="newest"` or `group_by="symbol"`.
+        `with_quote` gives each trade with the last quote before it, and `quote_ties="all"` also counts the quotes
+        with the trade's timestamp. `options` are the other ones of docs/read/query.md, such as `time_zone="UTC"`,
+        `order="newest"` or `group_by="symbol"`.
         """
         return self._ask("/events", options, symbol=symbol, type=type, source=source, start=start, end=end, where=where,
                          columns=columns, limit=limit, with_quote=with_quote, as_sent=as_sent)

@@ -72,6 +72,10 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
     ROW(EVENTS, "quote-age-max", "AGE", \
         FLAG_CALL(request, market_take_quote_age, .takes = MARKET_QUOTE_AGES), \
         "with --with-quote: leave out a quote that is older, like 500ms or 5s") \
+    ROW(EVENTS, "quote-ties", "WHICH", \
+        FLAG_CHOICE(request.quote_ties, "own|none|all", .min = 1), \
+        "with --with-quote: which quotes with the trade's timestamp count: own\n" \
+        "(default: only that of the trade's own record), none or all") \
     ROW(NO_ROUTE, "format", "FORMAT", FLAG_CHOICE(format, "table|json|csv|chart|parquet|arrow"), \
         "table, json, csv, parquet or arrow; for bars also chart;\n" \
         "--json is --format json") \

@@ -159,6 +159,8 @@ static void make_request(struct admin_request *ask, const struct query_options *
         ask->query.what = sluice_v1_QueryRequest_What_WITHDRAWN_EVENTS;
     if (o->request.quote_age_ms_max > 0)
         ask->query.market = sluice_v1_QueryRequest_Market_WITH_RECENT_QUOTE;
+    if (o->request.quote_ties != sluice_v1_QueryRequest_QuoteTies_DEFAULT_TIES)
+        ask->query.market = sluice_v1_QueryRequest_Market_WITH_QUOTE_AND_TIES;
     ask->query.has_output = wants_file(o);
     if (ask->query.has_output)
         query_print_describe(o, &ask->query.output);

@@ -19,6 +19,7 @@
     (EVENT_TOP_BIT(sluice_v1_Event_source_tag) |                                                   \
      (EVENT_DETAIL_BIT(QUOTE(size_scale) + 1) - EVENT_DETAIL_BIT(QUOTE(bid_price))) |              \
      EVENT_DETAIL_BIT(QUOTE(sequence)) | EVENT_DETAIL_BIT(QUOTE(currency)))
+#define OWN_FIELDS EVENT_TOP_BIT(sluice_v1_Event_id_tag) /* only for the quotes of records */
 
 enum asof_source { SOURCE_IS_UNKNOWN, SOURCE_HAS_NO_QUOTES, SOURCE_HAS_QUOTES };
 
@@ -60,12 +61,14 @@ static void forget(struct asof *a)
     a->from_ns = a->to_ns = 0;
 }
 
-int asof_init(struct asof *a, uint32_t fields, bool keeps_events, uint64_t age_ns_max)
+int asof_init(struct asof *a, uint32_t fields, bool keeps_events, uint64_t age_ns_min,
+              uint64_t age_ns_max)
 {
     const uint32_t details = EVENT_DETAIL_BIT(ASOF_FIELDS) - EVENT_DETAIL_BIT(1);
 
     a->fields = (keeps_events ? fields : fields & details) | CHOICE_FIELDS;
     a->keeps_events = keeps_events;
+    a->age_ns_min = age_ns_min;
     a->age_ns_max = age_ns_max;
     return init_quotes(&a->batch, keeps_events) ?: init_quotes(&a->carried, keeps_events)
                ?: (int)names_get(&a->texts, 0, "", 0);
@@ -74,7 +77,7 @@ int asof_init(struct asof *a, uint32_t fields, bool keeps_events, uint64_t age_n
 void asof_clear(struct asof *a)
 {
     names_fini(&a->symbols);
-    a->keys = 0;
+    a->keys = a->records = 0;
 }
 
 void asof_fini(struct asof *a)
@@ -85,9 +88,9 @@ void asof_fini(struct asof *a)
     names_fini(&a->texts);
     scans_close(a->scans);
     buffer_fini(&a->symbol_texts);
-    void *const array[] = { a->key,         a->symbol,        a->sorted.time_ns,  a->sorted.key,
-                            a->sorted.list, a->batch.at,      a->batch.event,     a->carried.at,
-                            a->series,      a->carried.event, a->searched_from_ns };
+    void *const array[] = { a->key,         a->symbol,        a->sorted.time_ns,   a->sorted.key,
+                            a->sorted.list, a->batch.at,      a->batch.event,      a->carried.at,
+                            a->series,      a->carried.event, a->searched_from_ns, a->record };
 
     for (size_t i = 0; i < sizeof array / sizeof *array; i++)
         free(array[i]);
@@ -115,6 +118,12 @@ static int sort_symbols(struct asof *a)
     }
     qsort(a->symbol, names->n, sizeof *a->symbol, by_name);
     return 0;
+}
+
+/* The time of the latest quotes that a key sees, apart from its own. */
+static uint64_t seen_ns(const struct asof *a, const struct asof_key *key)
+{
+    return key->time_ns - MIN(key->time_ns, a->age_ns_min);
 }
 
 /* A counting sort. next: zeros, one for each symbol. */
@@ -150,7 +159,7 @@ static int sort_keys(struct asof *a, bool are_falling, uint32_t *next)
 
         if (key->symbol == ASOF_NO_SYMBOL)
             continue;
-        s->time_ns[next[key->symbol]] = key->time_ns;
+        s->time_ns[next[key->symbol]] = seen_ns(a, key);
         s->key[next[key->symbol]++] = number;
     }
     return 0;
@@ -188,12 +197,9 @@ struct in_force {
     uint32_t n;
 };
 
-/* Without a currency, a key or a quote fits any. */
 static bool fits(const struct asof_quote *q, uint32_t source, uint32_t currency)
 {
-    return (source == ASOF_ANY || q->source == source) &&
-           (currency == 0 || q->value[QUOTE(currency)] == 0 ||
-            q->value[QUOTE(currency)] == currency);
+    return (source == ASOF_ANY || q->source == source) && asof_fits_currency(q, currency);
 }
 
 /* The source that has the last fitting quote. At one time, the log decides between sources. */
@@ -332,6 +338,11 @@ static int choose_all(struct asof *a, struct asof_symbol *s)
         __builtin_prefetch(&f.quote[a->sorted.list[ahead]].next);
         if (!move_on(a, &f, position))
             return -ENOMEM;
+        if (key->own != 0) {
+            key->quote = key->own;
+            key->other = 0;
+            continue;
+        }
         const uint64_t from_ns = choose(a, f, key, &source);
 
         need(a, s, source, from_ns);
@@ -411,12 +422,14 @@ static int scan_group(struct joining *j, const struct query *q, uint64_t floor_n
     struct asof *a = j->asof;
     struct part *stripe[GROUP_MAX];
     struct part_list group = { .at = stripe };
+    const bool has_own = j->query.to_ns > a->to_ns; /* see scan_forward() */
     const struct scan_wish wish = { .query = q,
                                     .from_ns = j->query.from_ns,
                                     .to_ns = j->query.to_ns,
-                                    .fields = a->fields,
+                                    .fields = a->fields | (has_own ? OWN_FIELDS : 0),
                                     .order = SCAN_BY_SYMBOL,
-                                    .needs_places = a->keeps_events || j->query.from_ns == 0,
+                                    .needs_places =
+                                        has_own || a->keeps_events || j->query.from_ns == 0,
                                     .then = asof_pick,
                                     .then_arg = a };
     int e = 0;
@@ -439,19 +452,23 @@ static int scan_group(struct joining *j, const struct query *q, uint64_t floor_n
 }
 
 /* Scans the time of the batch. The first batch also takes the earlier rows of those stripes, which
- * have most of the quotes that its first keys need. */
+ * have most of the quotes that its first keys need. The own quotes of the last keys lie one
+ * nanosecond beyond that time. */
 static int scan_forward(struct joining *j, uint64_t first_ns, uint64_t last_ns)
 {
     struct asof *a = j->asof;
-    const uint64_t floor_ns = a->to_ns ?: first_ns;
-    int e = begin_scans(j, a->to_ns, last_ns + 1);
+    const bool is_first = a->to_ns == 0;
+    const uint64_t floor_ns = is_first ? first_ns : a->to_ns;
+    int e = begin_scans(j, a->to_ns, last_ns + 1 + (a->records > 0));
 
+    a->to_ns = last_ns + 1;
     j->is_complete = false;
+    asof_own_begin(a);
     while (e == 0 && frontier_ns(j) > floor_ns)
         e = scan_group(j, &j->quotes, floor_ns, GROUP_MAX);
-    if (a->to_ns == 0)
+    asof_own_end(a);
+    if (is_first)
         a->from_ns = frontier_ns(j);
-    a->to_ns = last_ns + 1;
     return e;
 }
 
@@ -573,7 +590,7 @@ static int join(struct joining *j, uint64_t first_ns, uint64_t last_ns)
 int asof_join(struct asof *a, struct market *m)
 {
     assert(a->keys > 0);
-    const uint64_t one_ns = a->key[0].time_ns, other_ns = a->key[a->keys - 1].time_ns;
+    const uint64_t one_ns = seen_ns(a, a->key), other_ns = seen_ns(a, &a->key[a->keys - 1]);
     struct query_result part = { 0 };
     uint32_t *next = calloc(a->symbols.n + 1, sizeof *next);
     int e = next != NULL ? sort_symbols(a) ?: sort_keys(a, one_ns > other_ns, next) : -ENOMEM;

@@ -28,6 +28,16 @@ struct asof_key {
     uint32_t symbol;           /* in asof.symbols; with ASOF_NO_SYMBOL it gets no quote */
     uint32_t source, currency; /* in asof.texts */
     uint32_t quote, other;     /* the result, in asof.batch: the quote, and its other side */
+    uint32_t own;              /* the quote of its record, if that was found */
+};
+
+/* A key that may have come in one record with a quote. */
+struct asof_record {
+    uint64_t time_ns, sequence;
+    uint64_t place;          /* as of event_place() */
+    uint32_t symbol, source; /* as in its key */
+    uint32_t key;
+    uint32_t quote; /* the best one so far, in asof.batch */
 };
 
 /* The last of some quotes of one series: a symbol, a source, a currency and the sides they have. */
@@ -63,18 +73,21 @@ struct asof {
     uint32_t fields;   /* of the quotes */
     bool keeps_events; /* the quotes are also kept whole */
     uint64_t age_ns_max;
-    struct names texts; /* 0 is the empty one. `uses` of a source: its enum asof_source */
+    uint64_t age_ns_min; /* 1, or 0 if all quotes of a key's own time count */
+    struct names texts;  /* 0 is the empty one. `uses` of a source: its enum asof_source */
 
-    /* The batch. The caller fills its symbols and keys. */
+    /* The batch. The caller fills its symbols, keys and records. */
     struct names symbols;
     struct asof_key *key;
     uint32_t keys, keys_room;
+    struct asof_record *record; /* only with an age_ns_min of 1 */
+    uint32_t records, records_room;
     struct asof_symbol *symbol; /* sorted as a stripe's are, so a scan goes through them in order */
     uint32_t symbols_room;
     struct buffer symbol_texts;
     /* By symbol and time. Each has the list of the quotes since the key before it. */
     struct asof_sorted {
-        uint64_t *time_ns;
+        uint64_t *time_ns; /* of the latest quotes that the key sees */
         uint32_t *key, *list;
         uint32_t room;
     } sorted;
@@ -95,7 +108,8 @@ struct asof {
 };
 
 /* fields: those that the reader needs of a quote. age_ns_max: UINT64_MAX for any age. */
-int asof_init(struct asof *a, uint32_t fields, bool keeps_events, uint64_t age_ns_max);
+int asof_init(struct asof *a, uint32_t fields, bool keeps_events, uint64_t age_ns_min,
+              uint64_t age_ns_max);
 void asof_fini(struct asof *a);
 
 /* Empties the batch. */
@@ -104,6 +118,16 @@ void asof_clear(struct asof *a);
 /* Gives the keys their results. They are sorted by time, in either direction. It is cheapest if
  * each batch begins where the one before has ended. */
 int asof_join(struct asof *a, struct market *m);
+
+/* --- asof_own.c: for asof.c and asof_quotes.c ------------------------------------------------- */
+
+/* Sorts the records, and leaves them without quotes. */
+void asof_own_begin(struct asof *a);
+/* Offers the records of a symbol a quote that has its real place. */
+int asof_own_offer(struct asof *a, uint32_t symbol, struct asof_quote quote,
+                   const struct event_out *event);
+/* After all offers: sets `own` in the records' keys. */
+void asof_own_end(struct asof *a);
 
 /* --- asof_quotes.c: for asof.c ---------------------------------------------------------------- */
 
@@ -138,6 +162,14 @@ static inline bool asof_have_one_series(const struct asof_quote *a, const struct
     return a->source == b->source &&
            a->value[sluice_v1_Quote_currency_tag] == b->value[sluice_v1_Quote_currency_tag] &&
            quote_sides_of(a->value) == quote_sides_of(b->value);
+}
+
+/* Without a currency, a key or a quote fits any. */
+static inline bool asof_fits_currency(const struct asof_quote *q, uint32_t currency)
+{
+    const uint64_t own = q->value[sluice_v1_Quote_currency_tag];
+
+    return currency == 0 || own == 0 || own == currency;
 }
 
 static inline bool asof_is_text(unsigned field)

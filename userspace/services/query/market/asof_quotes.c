@@ -14,16 +14,18 @@
 #include "event/event_private.h"
 #include "query/engine/scan.h"
 
-#define QUOTE(field) sluice_v1_Quote_##field##_tag
-#define RIVALS_MAX   32u        /* a row is compared with so many picks at most */
-#define NO_POSITION  UINT32_MAX /* the batch lacks the symbol */
-#define TEXT_HINTS   64u
+#define QUOTE(field)     sluice_v1_Quote_##field##_tag
+#define RIVALS_MAX       32u        /* a row is compared with so many picks at most */
+#define NO_POSITION      UINT32_MAX /* the batch lacks the symbol */
+#define TEXT_HINTS       64u
+#define CONTENT_ID_BYTES 24u /* of the ids that a mapping makes of an event's contents */
 
 struct pick {
     uint32_t position; /* of the symbol's first key that is not before the quote, or NO_POSITION */
     uint16_t row,
         last_row; /* of the scan; the latter is the series' last in the log at that time */
     enum quote_side side;
+    bool is_tie; /* it has the very time of that key, so it is only for the records */
 };
 
 /* The columns of a chunk, by field. The source has the place of the time. */
@@ -137,6 +139,8 @@ static struct pick *pick_run(const struct asof *a, const struct asof_symbol *key
         const bool is_judged = has_columns(c, s, row);
         const enum quote_side side = side_of(c, row->row);
 
+        if (row->time_ns >= a->to_ns)
+            continue;
         if (keys != NULL && (row->time_ns < from_ns || row->time_ns > until_ns)) {
             at = find_position(time, row->time_ns > until_ns ? at + 1 : keys->first, keys->end,
                                row->time_ns);
@@ -155,9 +159,29 @@ static struct pick *pick_run(const struct asof *a, const struct asof_symbol *key
     return end;
 }
 
+/* Picks those of a symbol's rows [first, last) that may be the own quote of one of its keys. */
+static struct pick *pick_ties(const struct asof *a, const struct asof_symbol *keys,
+                              const struct scan *s, uint32_t first, uint32_t last, struct pick *end)
+{
+    const struct stripe_vector *id =
+        scan_column(s, s->row[first].chunk, SCAN_EVENT, sluice_v1_Event_id_tag);
+    const uint64_t *time = a->sorted.time_ns;
+
+    for (uint32_t i = first, at = keys->first; i < last; i++) {
+        const uint64_t seen_ns = s->row[i].time_ns - a->age_ns_min;
+        const bool is_onward = i > first && s->row[i].time_ns >= s->row[i - 1].time_ns;
+        const struct wire text = stripe_text(id, s->row[i].row);
+
+        at = find_position(time, is_onward ? at : keys->first, keys->end, seen_ns);
+        if (at < keys->end && time[at] == seen_ns && wire_left(&text) == CONTENT_ID_BYTES)
+            *end++ = (struct pick){ at, (uint16_t)i, (uint16_t)i, .is_tie = true };
+    }
+    return end;
+}
+
 int asof_pick(void *asof, struct scan *s)
 {
-    struct pick *end = buffer_room(&s->made, (s->rows + 1) * sizeof *end);
+    struct pick *end = buffer_room(&s->made, (2 * s->rows + 1) * sizeof *end);
     const struct asof *a = asof;
     struct columns c = { .chunk = UINT32_MAX };
 
@@ -165,10 +189,13 @@ int asof_pick(void *asof, struct scan *s)
         return -ENOMEM;
     for (uint32_t i = 0, symbol = 0; i < s->rows;) {
         const bool has_keys = find_symbol(a, &symbol, &s->stripe->symbol[s->row[i].symbol]);
+        const uint32_t first = i;
 
         if (s->row[i].chunk != c.chunk)
             use_chunk(&c, s, s->row[i].chunk);
         end = pick_run(a, has_keys ? &a->symbol[symbol] : NULL, s, &c, &i, end);
+        if (has_keys && s->wish.to_ns > a->to_ns)
+            end = pick_ties(a, &a->symbol[symbol], s, first, i, end);
     }
     buffer_end_at(&s->made, (uint8_t *)end);
     return 0;
@@ -345,6 +372,8 @@ static int take_pick(struct taking *t, const struct pick *p)
     quote->value[ASOF_TIME] = row->time_ns;
     quote->place = place_of(t->scan, p->row);
     quote->last_place = p->last_row == p->row ? quote->place : place_of(t->scan, p->last_row);
+    if (p->is_tie)
+        return asof_own_offer(a, a->key[a->sorted.key[p->position]].symbol, *quote, event);
     const bool has_key = p->position != NO_POSITION;
 
     e = has_key ? offer_next(&a->batch, &a->sorted.list[p->position], event) : 0;

@@ -40,6 +40,11 @@ const char *market_check(const sluice_v1_QueryRequest *r)
 
     if (r->quote_age_ms_max > 0 && r->market != sluice_v1_QueryRequest_Market_WITH_QUOTE)
         return "quote-age-max is for with-quote";
+    if (r->quote_ties != sluice_v1_QueryRequest_QuoteTies_DEFAULT_TIES &&
+        r->market != sluice_v1_QueryRequest_Market_WITH_QUOTE)
+        return "quote-ties is for with-quote";
+    if ((unsigned)r->quote_ties > _sluice_v1_QueryRequest_QuoteTies_MAX)
+        return "this version does not know that value of quote-ties";
     if (r->as_sent && ((r->what != sluice_v1_QueryRequest_What_EVENTS && !rows_are_counts(r)) ||
                        r->market == sluice_v1_QueryRequest_Market_LATEST))
         return "as-sent is for events and counts; bars and latest always apply cancels and "

@@ -17,7 +17,7 @@
 
 #define EVENT(field) sluice_v1_Event_##field##_tag
 #define QUOTE(field) sluice_v1_Quote_##field##_tag
-#define CURRENCY     sluice_v1_Trade_currency_tag
+#define TRADE(field) sluice_v1_Trade_##field##_tag
 
 /* Batches grow, so that an answer begins early. Two batches share the stripe where they meet. */
 #define KEYS_MIN        4096u
@@ -29,7 +29,8 @@
 
 #define KEY_FIELDS                                                                                 \
     (EVENT_TOP_BIT(EVENT(source)) | EVENT_TOP_BIT(EVENT(timestamp_ns)) |                           \
-     EVENT_TOP_BIT(EVENT(symbol)) | EVENT_DETAIL_BIT(CURRENCY))
+     EVENT_TOP_BIT(EVENT(symbol)) | EVENT_DETAIL_BIT(TRADE(currency)))
+#define RECORD_FIELDS (EVENT_DETAIL_BIT(TRADE(sequence)) | EVENT_DETAIL_BIT(TRADE(trade_id)))
 
 /* One of the two readings of the trades. */
 struct pass {
@@ -41,6 +42,10 @@ struct with_quote {
     struct asof asof;
     struct pass of_keys, of_trades;
     struct standing standing;
+    /* Trades get their own quotes. Trade ids are slow to read, so the keys are read with
+     * RECORD_FIELDS only after a venue has turned out to be a number. */
+    bool takes_own, has_met_number;
+    uint32_t key_fields;
     uint32_t keys_max; /* of the last batch */
     uint32_t next;     /* the key of the next trade to give */
     bool is_last;      /* no batch follows */
@@ -80,7 +85,7 @@ static struct key_vectors keys_of(const struct event_vectors *v)
                                  .time_ns = v->top[EVENT(timestamp_ns)].number,
                                  .symbol = v->top[EVENT(symbol)],
                                  .source = v->top[EVENT(source)],
-                                 .currency = v->detail[CURRENCY] };
+                                 .currency = v->detail[TRADE(currency)] };
 }
 
 /* The result borrows from w and from the event. */
@@ -168,6 +173,59 @@ static int add_keys(struct with_quote *w, const struct key_vectors v)
     return 0;
 }
 
+/* Databento's trades have the number of their publisher as their venue. */
+static bool is_number(const uint8_t *text, size_t bytes)
+{
+    size_t digits = 0;
+
+    while (digits < bytes && text[digits] >= '0' && text[digits] <= '9')
+        digits++;
+    return bytes > 0 && digits == bytes;
+}
+
+/* Notes the trade of this key as a record if it has the signs of one
+ * (docs/reference/market-data.md#a-trades-own-quote). Returns 1 if the batch has to be read again
+ * with RECORD_FIELDS. */
+static int add_record(struct with_quote *w, uint32_t key, const struct event_out *trade)
+{
+    struct asof *a = &w->asof;
+    struct index_fields f;
+
+    index_fields_of(&f, trade);
+    if (!f.has_trade || !is_number(f.trade.venue.at, f.trade.venue.bytes))
+        return 0;
+    w->has_met_number = true;
+    if ((w->key_fields & RECORD_FIELDS) == 0)
+        return 1;
+    if ((f.texts & 1u << TRADE(trade_id)) != 0)
+        return 0;
+    if (!ALLOC_GROW(a->record, a->records_room, a->records + 1))
+        return -ENOMEM;
+    a->record[a->records++] = (struct asof_record){ .time_ns = trade->time_ns,
+                                                    .sequence = event_sequence(trade),
+                                                    .place = event_place(trade),
+                                                    .symbol = a->key[key].symbol,
+                                                    .source = a->key[key].source,
+                                                    .key = key };
+    return 0;
+}
+
+/* The same for the trades of the last keys. It restores only those that may be records. */
+static int add_records(struct with_quote *w, const struct event_vectors *trades)
+{
+    const struct event_vector venue = trades->detail[TRADE(venue)];
+    const uint64_t *id_bytes = trades->detail[TRADE(trade_id)].number;
+    struct event_out trade;
+    int e = 0;
+
+    for (uint32_t row = 0; e == 0 && row < trades->rows; row++)
+        if (is_number(venue.text[row], venue.number[row]) &&
+            (id_bytes == NULL || id_bytes[row] == 0))
+            e = trades->event(trades, row, &trade)
+                    ?: add_record(w, w->asof.keys - trades->rows + row, &trade);
+    return e;
+}
+
 /* Returns 1 if the batch ends with this trade. */
 static int end_keys(struct with_quote *w, struct query_place last)
 {
@@ -178,13 +236,34 @@ static int end_keys(struct with_quote *w, struct query_place last)
 
 static int on_key_vectors(void *arg, const struct event_vectors *trades, struct query_place last)
 {
-    return add_keys(arg, keys_of(trades)) ?: end_keys(arg, last);
+    struct with_quote *w = arg;
+    int e = add_keys(w, keys_of(trades));
+
+    if (e == 0 && w->takes_own)
+        e = add_records(w, trades);
+    return e ?: end_keys(w, last);
 }
 
 static int on_key_event(void *arg, const struct event_out *trade)
 {
-    return add_keys(arg, key_of(arg, trade))
-               ?: end_keys(arg, (struct query_place){ trade->index, trade->slot, trade->epoch });
+    struct with_quote *w = arg;
+    int e = add_keys(w, key_of(w, trade));
+
+    if (e == 0 && w->takes_own)
+        e = add_record(w, w->asof.keys - 1, trade);
+    return e ?: end_keys(w, (struct query_place){ trade->index, trade->slot, trade->epoch });
+}
+
+/* Drops the batch. Both readings go on behind the last trade that was given. */
+static void begin_again(struct with_quote *w)
+{
+    pass_fini(&w->of_keys);
+    pass_fini(&w->of_trades);
+    standing_fini(&w->standing);
+    w->standing = (struct standing){ 0 };
+    w->of_keys.after = w->of_trades.after;
+    w->next = w->asof.keys;
+    w->is_last = w->is_full = false;
 }
 
 static int join_batch(struct with_quote *w, const struct query *q)
@@ -206,10 +285,18 @@ static int join_batch(struct with_quote *w, const struct query *q)
     w->next = 0;
     w->is_last = true;
     asof_clear(&w->asof);
-    int e = read_trades(
-        w, &w->of_keys, q,
-        (struct query_reader){ .limit = limit, .each = on_key_event, .vectors = on_key_vectors });
+    int e = read_trades(w, &w->of_keys, q,
+                        (struct query_reader){ .limit = limit,
+                                               .each = on_key_event,
+                                               .fields = w->key_fields,
+                                               .vectors = on_key_vectors });
 
+    if (e >= 0 && w->has_met_number && (w->key_fields & RECORD_FIELDS) == 0) {
+        w->key_fields |= RECORD_FIELDS;
+        w->keys_max /= 4; /* the batch has not counted */
+        begin_again(w);
+        return 0;
+    }
     w->is_full = limit > 0 && w->part.full;
     w->passed = w->is_last ? w->part.last : (struct query_place){ 0 };
     w->is_last &= !w->is_full;
@@ -390,27 +477,18 @@ static int give_batch(struct with_quote *w, struct query q)
 
 /* --- both ------------------------------------------------------------------------------------- */
 
-/* After the two readings have had different trades, both go on behind the last one given. */
-static void begin_again(struct with_quote *w)
-{
-    pass_fini(&w->of_keys);
-    pass_fini(&w->of_trades);
-    standing_fini(&w->standing);
-    w->standing = (struct standing){ 0 };
-    w->of_keys.after = w->of_trades.after;
-    w->next = w->asof.keys;
-    w->is_last = w->is_full = false;
-}
-
 static int open_join(struct market *m, const struct query_reader *to)
 {
     const uint64_t age_ms = m->request->quote_age_ms_max;
+    const bool takes_all = m->request->quote_ties == sluice_v1_QueryRequest_QuoteTies_ALL_TIES;
     struct with_quote *w = m->with_quote = alloc_sparse(sizeof *w);
 
     if (w == NULL)
         return -ENOMEM;
     w->of_keys.after = w->of_trades.after = to->after;
-    return asof_init(&w->asof, to->fields, to->vectors == NULL,
+    w->takes_own = !takes_all && m->request->quote_ties != sluice_v1_QueryRequest_QuoteTies_NO_TIES;
+    w->key_fields = w->takes_own ? EVENT_DETAIL_BIT(TRADE(venue)) : 0;
+    return asof_init(&w->asof, to->fields, to->vectors == NULL, takes_all ? 0 : 1,
                      age_ms > 0 && age_ms < UINT64_MAX / NS_PER_MS ? age_ms * NS_PER_MS
                                                                    : UINT64_MAX);
 }

@@ -283,7 +283,8 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
         request->what == sluice_v1_QueryRequest_What_BARS_OF_MONTHS ||
         request->what == sluice_v1_QueryRequest_What_BARS_WITH_STORED)
         q->query.request.what = sluice_v1_QueryRequest_What_BARS;
-    if (request->market == sluice_v1_QueryRequest_Market_WITH_RECENT_QUOTE)
+    if (request->market == sluice_v1_QueryRequest_Market_WITH_RECENT_QUOTE ||
+        request->market == sluice_v1_QueryRequest_Market_WITH_QUOTE_AND_TIES)
         q->query.request.market = sluice_v1_QueryRequest_Market_WITH_QUOTE;
     q->query.calendars = a->source.calendars;
     if (request->timeout_ms == 0)
