@@ -10,8 +10,10 @@
 
 #include "base/decimal.h"
 
+#define TURNOVER_WORDS 5u
+
 struct turnover {
-    _BitInt(320) sum; /* of 10^-36 */
+    uint64_t word[TURNOVER_WORDS]; /* of 10^-36, in two's complement, the lowest first */
 };
 
 /* price: of 10^-18. */
