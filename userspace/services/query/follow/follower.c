@@ -286,7 +286,6 @@ static int offer(struct follower *f, const struct record_source *log, const stru
                  uint32_t slot)
 {
     const bool has_expired = follower_has_expired(f, slot);
-    const struct block_desc *d = &f->view.desc[slot];
     const struct withdrawal *by = NULL;
     struct event_out event;
     int e =
@@ -297,7 +296,8 @@ static int offer(struct follower *f, const struct record_source *log, const stru
 #ifndef PLANT_FOLLOWS_WITHDRAWN
     if (f->expiry.withdrawn != NULL)
         by = withdrawn_find_event(f->expiry.withdrawn, f->record.index, f->record.index,
-                                  f->view.payload + d->offset, d->bytes);
+                                  f->view.payload + f->view.desc[slot].offset,
+                                  f->view.desc[slot].bytes);
 #endif
     if (by != NULL && (has_expired || !may_be_lost(f, log, by->entry)))
         return 0;
