@@ -10,20 +10,20 @@
 
 #include <stdlib.h>
 
-#define ORDER(a, b) (((a) > (b)) - ((a) < (b)))
+#include "base/compare.h"
 
 static int by_group(const struct asof_record *a, const struct asof_record *b)
 {
-    const int order = ORDER(a->time_ns, b->time_ns) ?: ORDER(a->symbol, b->symbol);
+    const int order = COMPARE(a->time_ns, b->time_ns) ?: COMPARE(a->symbol, b->symbol);
 
-    return order ?: ORDER(a->source, b->source) ?: ORDER(a->sequence, b->sequence);
+    return order ?: COMPARE(a->source, b->source) ?: COMPARE(a->sequence, b->sequence);
 }
 
 static int by_group_and_place(const void *left, const void *right)
 {
     const struct asof_record *a = left, *b = right;
 
-    return by_group(a, b) ?: ORDER(a->place, b->place);
+    return by_group(a, b) ?: COMPARE(a->place, b->place);
 }
 
 /* Does the record prefer a quote of its group at this place to the one that it has? */
