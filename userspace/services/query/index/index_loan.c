@@ -43,10 +43,11 @@ static int await_index(struct index_loan *l, struct file_loan *f, uint64_t wait_
         if (job_is_hurried(l->job) || !sleep_briefly(l->job))
             return -EAGAIN;
         waited_ns += job_now_ns(l->job) - asked_ns;
-#ifndef PLANT_LOAN_WAITS_FOR_EVER
+#ifdef PLANT_LOAN_WAITS_FOR_EVER
+        waited_ns = 0;
+#endif
         if (waited_ns >= wait_ns)
             return -ETIME;
-#endif
         job_progress(l->job);
         job_pause_point();
     }
