@@ -414,7 +414,8 @@ There are [many more benchmarks](../design/testing.md#benchmarks).
   causes latency spikes at multiples of 100 ms, because disk requests count against its quota for each such period.
   That hits single events much more than batches. The bench `steady` shows whether a machine stalls like this.
   On such a host, `pipeline.group_commit_us: 1700` can shorten the slowest receipts, and raises the median.
-- The first query of the open segment, or of a pack of release 0.8, has to [make its columns](../design/columns.md#known-limits).
+- The first query of the open segment, or of a pack of release 0.8, has to
+  [make its columns](../design/columns.md#known-limits).
 - DuckDB is faster at filters that select few trades, and at bars of archived trades.
   `tests/bench/questions.py` also has options for many symbols, real ticks, the command and Python.
 - Late events cost more CPU time as the archive grows: `tests/bench/archive.py growth` shows how much.
