@@ -3,6 +3,8 @@
  */
 #include "serve/task.h"
 
+#include "base/thread/step_back.h"
+
 void tasks_wait(struct tasks *all)
 {
     pthread_mutex_lock(&all->lock);
@@ -24,6 +26,7 @@ static void task_main(void *arg)
     struct task *t = arg;
     struct tasks *all = t->all;
 
+    step_back_lengthen_slice(); /* so that no receipt waits for a query */
     t->run(t);
     budget_enter(NULL);
     atomic_fetch_sub(&all->cold, t->is_cold);
