@@ -48,7 +48,7 @@ struct kept_id {
     uint32_t previous; /* in its bucket, plus 1 */
 };
 
-/* What the ids of one feed have met in a feed that it follows or precedes. */
+/* The trades with equal ids in two feeds that follow one another. */
 struct vote {
     struct doubt echo;
     int64_t lead; /* of echoes, over different trades with the same id */

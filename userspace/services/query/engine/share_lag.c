@@ -14,7 +14,7 @@
 
 #define NOTES_MAX 32u /* of one part */
 
-/* What one part adds to the lags. The part keeps it as a note, because in store/unpacked.h the
+/* One part's share of the lags. The part keeps it as a note, because in store/unpacked.h the
  * summaries of a long backlog would displace it before the next count. */
 struct tally {
     struct part_note note;

@@ -13,7 +13,7 @@
 
 #define ITEM_NO_TRADE UINT32_MAX
 
-/* What is kept of an event. */
+/* The fields of an event that a build keeps. */
 struct item {
     uint32_t minute;       /* since 1970 */
     uint32_t symbol, kind; /* the build's numbers */
