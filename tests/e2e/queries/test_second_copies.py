@@ -289,7 +289,11 @@ def test_a_prune_during_an_answer_loses_no_trade_in_silence(node: Firm) -> None:
         """Returns what prunes these events."""
         node.load(events)
         end = str(node.status().commit_index + 1)
-        return lambda: node.cli("log", "prune", "--before", end, "--yes")
+
+        def prune() -> None:
+            node.cli("log", "prune", "--before", end, "--yes")
+            wait_until(lambda: node.count("--source", "feed", "--symbol", events[0]["symbol"]) == 0, "they are gone")
+        return prune
 
     prune_others = load(sales("feed", "B", range(100)))
     node.load(sales("feed", "C", range(LONG), NOON - 3 * DAY, MS))  # so that no segment has both A and B
