@@ -6,6 +6,8 @@ import itertools
 import os
 import pathlib
 import pickle
+import queue
+import signal
 import threading
 import time
 from unittest import mock
@@ -13,7 +15,7 @@ from unittest import mock
 import pytest
 
 import sluice
-from sluice import _send_async, _subscription
+from sluice import _log, _send_async, _subscription
 from sluice._batches import Commits, Position
 from sluice_cluster import Pki
 from sluice_node import WAIT_S, WORK, Node, ev, field, trade, wait_until
@@ -281,3 +283,19 @@ def test_renewed_credentials(monkeypatch, caplog):
             assert (await sending).accepted == 1
         asyncio.run(renew())
         patient.close()
+
+
+def test_the_thread_for_messages_takes_no_signal_before_python_knows_it(monkeypatch):
+    """A thread inherits the mask of signals. Its handlers, and the programs that they start, must get the usual one."""
+    masks, start = queue.Queue(), threading.Thread.start
+
+    def note_mask(*_):
+        masks.put(signal.pthread_sigmask(signal.SIG_BLOCK, []))
+
+    log = _log.Log()
+    monkeypatch.setattr(log, "emit", note_mask)
+    monkeypatch.setattr(threading.Thread, "start", lambda thread: (note_mask(), start(thread)))
+    usual = signal.pthread_sigmask(signal.SIG_BLOCK, [])
+    log.defer((0, "", ()))
+    assert masks.get(timeout=WAIT_S) >= {signal.SIGTERM, signal.SIGHUP}
+    assert masks.get(timeout=WAIT_S) == usual == signal.pthread_sigmask(signal.SIG_BLOCK, [])

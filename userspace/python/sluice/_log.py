@@ -13,6 +13,8 @@ import threading
 import time
 import traceback
 
+from ._signals import start_shielded
+
 SENDER = "sluice-send"  # the name of all sending threads
 QUEUE_MAX = 1000  # while a handler hangs; a failure also reaches the program as an error
 WAIT_S = 1.0
@@ -77,7 +79,7 @@ class Log:
         with self.changed:
             if not self.queue:
                 try:
-                    threading.Thread(target=self.serve, name="sluice-log", daemon=True).start()
+                    start_shielded(self.serve, "sluice-log")
                 except RuntimeError:  # the system has no further thread, or Python is exiting
                     self.bypass(message)
                     return

@@ -31,6 +31,28 @@ def handler(number: int) -> int | None:
     return getter(number) if getter else None
 
 
+def start_shielded(target: Callable[[], None], name: str) -> None:
+    """Starts a daemon thread from one that is not the main thread.
+
+    A new thread takes a pending signal before Python knows that thread, and faulthandler then writes nothing. So the
+    signals stay blocked until it runs Python code.
+    """
+    set_mask = getattr(signal, "pthread_sigmask", lambda _how, _signals: ())
+    before = set_mask(getattr(signal, "SIG_BLOCK", 0), SIGNALS)
+
+    def restore() -> None:
+        set_mask(getattr(signal, "SIG_SETMASK", 0), before)
+
+    def run() -> None:
+        restore()
+        target()
+
+    try:
+        threading.Thread(target=run, name=name, daemon=True).start()
+    finally:
+        restore()
+
+
 class Watch:
     """Watches one signal."""
 
