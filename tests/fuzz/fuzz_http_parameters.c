@@ -25,7 +25,8 @@ static void check_query(const sluice_v1_QueryRequest *q, enum http_format format
 {
     assert(format != FORMAT_SSE && q->timeout_ms > 0);
     assert(bars == (q->what == sluice_v1_QueryRequest_What_BARS));
-    assert(!bars || (bars_length_s(q) > 0 && bars_length_s(q) <= 7 * 86400));
+    assert(!bars || (bars_length_s(q) > 0 &&
+                     bars_length_s(q) <= (q->bar_from_monday ? 52 * 7 * 86400 : 7 * 86400 - 1)));
     assert(q->to_ns == 0 || q->from_ns < q->to_ns);
     assert(q->symbols_count <= 32 && q->sources_count <= 16 && q->types_count <= 32);
     for (pb_size_t i = 0; i < q->types_count; i++)
