@@ -299,7 +299,7 @@ SECTIONS = [
         Part("questions", "questions SLUICE_BENCH_ARGUMENTS='--question ten'", [
             Row(ASKED % ("sealed", "mean_of_10"), "**geometric mean of ten questions**", RATIO),
             Row(ASKED % ("packed", "mean_of_10"), "the same from packs", RATIO),
-            Row(ASKED % ("archived", "mean_of_10"), "the same from the archive's cache", RATIO),
+            Row(ASKED % ("archived", "mean_of_10"), "the same from an archive cache of 1 GiB", RATIO),
             Row(ASKED % ("open", "mean_of_10"), "the same with 200,000 events in the open segment", RATIO),
             Row(ASKED % ("sealed", "polars_mean_of_10"), "the same for Polars in place of DuckDB", RATIO),
             *(Row(ASKED % ("sealed", name + "_ratio"), words, RATIO) for name, words in QUESTIONS.items()),
