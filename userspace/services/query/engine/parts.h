@@ -35,7 +35,12 @@ enum part_form {
     PART_STRIPE,   /* only scan.h reads it */
 };
 
-enum part_contents { PART_SURVEYED = 1, PART_HAS_AMENDMENTS = 2, PART_HAS_BARS = 4 };
+enum part_contents {
+    PART_SURVEYED = 1,
+    PART_HAS_AMENDMENTS = 2,
+    PART_HAS_BARS = 4,
+    PART_HAS_BOOKS = 8,
+};
 
 /* A result about a part, which is freed with the part. It begins a block from malloc(). */
 struct part_note {

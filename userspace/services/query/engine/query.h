@@ -116,6 +116,9 @@ struct query_result {
     struct query_place last;
     bool cut;
     uint32_t gaps; /* for a book: those of producers since its snapshot */
+    /* These two as in QueryEnd. */
+    uint64_t doubtful_books;
+    bool has_other_quotes;
     /* For bars: does a bound lie within one of them? And the range, which dates may have moved. */
     bool from_cuts_bar, to_cuts_bar;
     uint64_t bars_from_ns, bars_to_ns; /* bars_to_ns 0: the answer has no such range */
