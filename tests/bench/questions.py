@@ -10,6 +10,8 @@
 Further questions do not count for the mean:
 
   trades, second_bars          all trades, and their bars of a second
+  markouts, few_markouts       the mid at five offsets from 100,000 executions, and from 2,000 in 20 symbols. Sluice
+                               gets these with the question, and the peers have them already
   parquet, csv, json           all trades in that format, beside DuckDB's `copy`; not for Python and Polars
 
 Sluice sends every row as Arrow: over HTTP into memory, by the command into a file in memory, or to a table in Python.
@@ -121,7 +123,7 @@ class Bench:
     def print_commands(self, node: Node, state: str) -> None:
         print("# %s, %s\n%s" % (self.name, state, shlex.join([BIN + "/sluiced", "--config", node.config])))
         for name in self.options.question:
-            words = [COMMAND, *question(name, self.subjects).words(), "--socket", node.socket]
+            words = [COMMAND, *question(name, self.subjects).words(self.home), "--socket", node.socket]
             print("%s  # %s" % (shlex.join(words), name))
 
     def time_peers(self) -> None:

@@ -10,6 +10,7 @@ import http.client
 import json
 import mmap
 import os
+import pathlib
 import subprocess
 import sys
 import tempfile
@@ -79,8 +80,8 @@ def expected(sql: str) -> Any:
 def by_command(asked: Question, node: dict[str, str]) -> tuple[float, Answer]:
     with file_in_memory() as out:
         begun = time.monotonic()
-        done = subprocess.run([node["command"], *asked.words(), "--socket", node["socket"]], stdin=subprocess.DEVNULL,
-                              stdout=out, stderr=subprocess.PIPE, text=True, check=False)
+        done = subprocess.run([node["command"], *asked.words(HOME), "--socket", node["socket"]],
+                              stdin=subprocess.DEVNULL, stdout=out, stderr=subprocess.PIPE, text=True, check=False)
         seconds = time.monotonic() - begun
         if done.returncode != 0:
             raise (Refused if done.returncode in (2, 4) else OSError)("exit %d: %s" % (done.returncode, done.stderr))
@@ -94,10 +95,11 @@ python_client = functools.cache(sluice.Client)
 def by_http(asked: Question, node: dict[str, str]) -> tuple[float, Answer]:
     parameters = {**asked.parameters, "format": "ndjson" if asked.format == "json" else asked.format}
     target = ("/bars?" if asked.length else "/events?") + urlencode(parameters, safe=",")
+    body = pathlib.Path(asked.times_file(HOME)).read_bytes() if asked.executions else None
     connection = http_connection(node["http"])
     begun = time.monotonic()
     try:
-        connection.request("GET", target)
+        connection.request("POST" if body else "GET", target + "&times-file=body" * bool(body), body)
         response = connection.getresponse()
         if response.status != 200:
             reason = "%d: %s" % (response.status, response.read().decode())
@@ -114,10 +116,14 @@ def by_python(asked: Question, node: dict[str, str]) -> tuple[float, Answer]:
     options: dict[str, Any] = {name.replace("-", "_"): True if value == "true" else value
                                for name, value in asked.parameters.items() if name not in ("symbol", "symbols")}
     client = python_client("http://" + node["http"])
-    ask: Any = client.bars if asked.length else client.query
+    ask: Any = client.bars if asked.length else client.markouts if asked.executions else client.query
+    left: Any = asked.symbols or None
+    if asked.executions:
+        frame = polars.read_parquet(os.path.join(HOME, asked.executions + ".parquet"))
+        left = frame.with_columns(polars.col("time").dt.replace_time_zone("UTC"))
     begun = time.monotonic()
     try:
-        table = ask(asked.symbols or None, **options).to_arrow()
+        table = ask(left, **options).to_arrow()
     except sluice.RequestError as e:
         raise Refused(e) from e
     seconds = time.monotonic() - begun
@@ -182,7 +188,7 @@ def time_peer(peer: str, name: str, subjects: Subjects, runs: int) -> float:
 
 def make(events: int, symbols: int, ticks: str | None, order: str) -> Subjects:
     subjects = questions_ticks.make(HOME, events, symbols, ticks, order)
-    for table in "trades", "quotes":
+    for table in "trades", "quotes", "last_quotes", "executions", "few_executions":
         path = os.path.join(HOME, table + ".parquet").replace("'", "''")
         duckdb(f"create or replace table {table} as from '{path}'")
     duckdb("checkpoint")

@@ -8,7 +8,7 @@ from typing import Any
 
 import polars as pl
 
-from questions_list import COLUMNS, QUOTE_COLUMNS, Question
+from questions_list import COLUMNS, MIDS, QUOTE_COLUMNS, Question
 
 
 def answer(home: str, asked: Question) -> Any:
@@ -23,6 +23,16 @@ def answer(home: str, asked: Question) -> Any:
         groups = rows.group_by(pl.col("time").dt.truncate(asked.length), "symbol")
         bars = groups.agg(open=price.first(), high=price.max(), low=price.min(), close=price.last(), **totals)
         return bars.sort("time").collect()
+    if asked.executions:
+        left = scan(asked.executions).collect()
+        mid = (pl.col("bid_price") + pl.col("ask_price")).cast(pl.Decimal(38, 9)) / 2
+        quotes = scan("last_quotes").filter(pl.col("symbol").is_in(left["symbol"].unique().implode()))
+        times = pl.concat([left.lazy().select("n", "symbol", pl.col("time") + pl.duration(seconds=s, time_unit="ns"),
+                                              s=pl.lit(s)) for s in MIDS.values()]).sort("time")
+        joined = times.join_asof(quotes.drop("n"), on="time", by="symbol", allow_exact_matches=False,
+                                 check_sortedness=False).sort("s", "n").select(mid).collect().to_series()
+        return left.select("time", "symbol", **{name: joined.slice(i * len(left), len(left))
+                                                for i, name in enumerate(MIDS)})
     trades = scan("trades")
     if asked.size_min:
         trades = trades.filter(pl.col("size") >= (Decimal if "." in asked.size_min else int)(asked.size_min))

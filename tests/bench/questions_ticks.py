@@ -76,6 +76,23 @@ def make_tables(db: Any, home: str, types: dict[str, str]) -> None:
         db.execute(f"copy {kind}s to $path (format parquet)", {"path": os.path.join(home, kind + "s.parquet")})
 
 
+def make_executions(db: Any, home: str, subjects: Subjects) -> None:
+    """Executions are some of the trades, apart from those that have no quotes a minute later. An as-of join of the
+    peers takes any of the quotes that have one time, so they get a table with only the last of those."""
+    some = subjects["watch_list"][:20]
+    tables = {name: f"""select time, symbol, n from trades where {condition}
+                        and time < (select max(time) from quotes) - interval 61 seconds order by hash(n) limit {rows}"""
+              for name, rows, condition in (("executions", 100_000, "true"),
+                                            ("few_executions", 2000, f"list_contains({some}, symbol)"))}
+    tables["last_quotes"] = "from quotes qualify n = max(n) over (partition by symbol, time)"
+    for name, sql in tables.items():
+        path = os.path.join(home, name)
+        db.execute(f"copy (from ({sql}) order by n) to $path (format parquet)", {"path": path + ".parquet"})
+        if name != "last_quotes":
+            db.execute(f"copy (select symbol, epoch_ns(time) as time from ({sql}) order by n) to $path (format csv)",
+                       {"path": path + ".txt"})
+
+
 def choose_subjects(db: Any) -> Subjects:
     rows = db.execute("select symbol from trades group by 1 order by count(*) desc, 1").fetchall()
     by_rank = [symbol for symbol, in rows]
@@ -99,4 +116,6 @@ def make(home: str, events: int, symbols: int, ticks: str | None, order: str) ->
             db.execute(f"copy (select * exclude (position) from ticks where {condition} order by position) "
                        "to $path (format csv)", {"path": os.path.join(home, name + ".csv")})
         make_tables(db, home, types)
-        return choose_subjects(db)
+        subjects = choose_subjects(db)
+        make_executions(db, home, subjects)
+        return subjects

@@ -144,6 +144,9 @@ for state in sealed packed; do
   questions=questions_generated_2000_files_${state}_http
   target ${questions}_mean_of_10 at-least 2
   target ${questions}_worst_of_10 at-least 1
+  for name in markouts few_markouts; do
+    for peer in "" polars_; do target ${questions}_$peer${name}_ratio at-least 2; done
+  done
   for format in parquet csv json; do target ${questions}_${format}_ratio at-least 0.7; done
 done
 target schemas_ingest_ratio at-most 1.25

@@ -466,6 +466,36 @@ def quote_ties():
         assert got == wanted and len(got) == len(trades)
 
 
+def markouts():
+    """Each kind of table gets the mids that pandas finds, in the order of its rows."""
+    luck = random.Random(6)
+    quotes = pd.DataFrame([dict(symbol=luck.choice(["MARK1", 'MARK,"2']), time=pd.Timestamp(NOW + n * 10 ** 7, tz="UTC"),
+                                bid_price=n + 1, bid_size=1, ask_price=n + 2, ask_size=1) for n in range(1000)])
+    client.send(quotes, source="marks")
+    fills = quotes.sample(200, random_state=1)[["symbol", "time"]].assign(note=object())
+    offsets = {"mid_minus_1500ms": pd.Timedelta(seconds=-1.5), "mid_0": pd.Timedelta(0), "mid_2s": pd.Timedelta("2s")}
+    wanted = {}
+    for name, offset in offsets.items():
+        at = fills.assign(time=fills.time + offset, row=range(len(fills))).sort_values("time")
+        found = pd.merge_asof(at, quotes, on="time", by="symbol", allow_exact_matches=False).sort_values("row")
+        wanted[name] = (found.bid_price + 0.5).where(found.time <= quotes.time.max()).fillna(0).tolist()
+    plain = fills[["symbol", "time"]]
+    local = plain.assign(time=plain.time.dt.tz_convert("Asia/Tokyo").dt.tz_localize(None))
+    for table, options in [(fills, {}), (fills.set_index("time"), {}), (pl.from_pandas(plain).lazy(), {}),
+                           (pa.table(plain.astype({"symbol": "category"})), {}), (local, {"time_zone": "Asia/Tokyo"}),
+                           (plain.set_axis(["s", "t"], axis=1), {"on": ("s", "t")})]:
+        mids = client.markouts(table, offsets.values(), columns=["mid"], **options).to_pandas()
+        assert mids.fillna(0).to_dict("list") == wanted
+    assert client.markouts(plain).to_pandas().mid.fillna(0).tolist() == wanted["mid_0"]
+    assert client.markouts(plain[:0], "1s", columns=["mid"]).to_arrow().shape == (0, 1)
+    with raises(sluice.DataError, "no column 'time'"):
+        client.markouts(plain[["symbol"]])
+    with raises(sluice.DataError, "row 0 has no time"):
+        client.markouts(plain.assign(time=plain.time.shift()))
+    with raises(sluice.RequestError, "different offsets"):
+        client.markouts(plain, [5]).to_arrow()
+
+
 def questions():
     """Arguments reach the node, and its answers have the expected rows."""
     at = [pd.Timestamp(NOW + i * 10 ** 9 + 1, tz="UTC") for i in range(4)]

@@ -81,7 +81,8 @@ def test_git_url():
                                   "layouts", "like_the_command", "own_columns", "quiet_streams", "exact_arithmetic",
                                   "replaced_frames", "async_tables", "doubtful_frames", "engines",
                                   "engines_and_bad_nodes", "tables_like_queries", "tables_like_batches",
-                                  "damaged_events", "newest_first", "long_frames", "several_books", "quote_ties"])
+                                  "damaged_events", "newest_first", "long_frames", "several_books", "quote_ties",
+                                  "markouts"])
 @pytest.mark.parametrize("age", AGES)
 def test_case(age, case):
     analysts[age].run(case)

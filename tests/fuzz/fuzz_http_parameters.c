@@ -12,6 +12,7 @@
 
 #include "audit/trail/list.h"
 #include "query/bars/options.h"
+#include "query/market/times_table.h"
 #include "serve/health/view_request.h"
 #include "serve/http/audit_answer.h"
 #include "serve/http/parameters.h"
@@ -40,6 +41,19 @@ static void check_watch_list(const struct watch_list *w, const sluice_v1_QueryRe
     assert(w->n == 0 || (q->symbols_count == 0 && w->n > WATCH_LIST_SHORT_MAX));
     for (unsigned i = 0; i < w->n; i++)
         assert(watch_list_has(w, w->at[i].text, strlen(w->at[i].text)));
+}
+
+/* The offsets can be read again, and all rows of a table lie within the request's range. */
+static void check_times(const struct buffer *times, const sluice_v1_QueryRequest *q)
+{
+    struct times_row row;
+
+    assert(marks_read_offsets(&(struct offsets){ 0 }, q->offsets) == 0);
+    for (size_t at = 0; at < times->bytes;) {
+        const bool is_row = times_table_next(times, &at, &row);
+
+        assert(is_row && q->has_times && row.time_ns >= q->from_ns && row.time_ns < q->to_ns);
+    }
 }
 
 #define HAS_END(text) (memchr(text, '\0', sizeof(text)) != NULL)
@@ -117,6 +131,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                ingestion_id_parse(&place, subscribe.after) == 0);
     } else {
         const char *line_end = memchr(from.query.at, '\n', from.query.bytes);
+        struct buffer times = { 0 };
         struct watch_list watch;
 
         if (line_end != NULL) {
@@ -124,7 +139,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                 (struct http_text){ line_end, size - (size_t)(line_end - (const char *)data) };
             from.query.bytes -= from.body.bytes;
         }
-        e = parameters_query(&query, &watch, &output, &from,
+        e = parameters_query(&query, &watch, &times, &output, &from,
                              data[0] == 'b'   ? ROUTE_BARS
                              : data[0] == 'l' ? ROUTE_LATEST
                              : data[0] == 'o' ? ROUTE_BOOK
@@ -133,7 +148,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         if (e == 0) {
             check_query(&query, output.format, data[0] == 'b');
             check_watch_list(&watch, &query);
+            check_times(&times, &query);
         }
+        buffer_fini(&times);
         watch_list_fini(&watch);
     }
     assert(e == 0 || (e == -EINVAL && error[0] != '\0'));

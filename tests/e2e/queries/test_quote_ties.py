@@ -114,6 +114,8 @@ def test_each_trade_of_databento_keeps_the_quote_of_its_record(store: Store, sch
     assert store.quoted(symbol, "--where", '{"size": [{"numeric": [">", 5000]}]}') == [w for w in wanted if w[0] > 5000]
     table = store.cli("query", "--with-quote", "--symbol", symbol, "--format", "csv", "--columns", "size,bid_size")
     assert table.stdout.decode().split()[1:] == ["%d,%s" % pair for pair in wanted]
+    marks = store.cli("query", "--offsets", "-1ns,0,1ms", "--symbol", symbol, "--columns", "size,bid_size_0")
+    assert marks.stdout.split()[1:] == table.stdout.split()[1:]
 
 
 @pytest.mark.parametrize("schemas", list(itertools.permutations(["trades", "tbbo", "mbp-1"], 2)))

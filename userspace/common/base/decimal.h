@@ -57,6 +57,14 @@ static inline __int128 decimal_of(int64_t price, unsigned scale)
     return (__int128)price * (int64_t)decimal_power(DECIMAL_SCALE_MAX - scale);
 }
 
+/* The same for so many halves of 10^-scale, rounded half to even. */
+static inline __int128 decimal_of_halves(__int128 halves, unsigned scale)
+{
+    return scale < DECIMAL_SCALE_MAX
+               ? halves * (int64_t)(decimal_power(DECIMAL_SCALE_MAX - scale) / 2)
+               : (halves >> 1) + ((halves & 3) == 3);
+}
+
 /* Adds size / 10^scale. */
 static inline void decimal_add(struct decimal_sum *sum, uint64_t size, unsigned scale)
 {

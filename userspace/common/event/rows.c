@@ -5,6 +5,7 @@
 
 #include <errno.h>
 
+#include "base/digits.h"
 #include "base/output/formula_guard.h"
 #include "base/protobuf/event_bounds.h"
 #include "event/bar_columns.h"
@@ -105,6 +106,34 @@ static void add_cell(struct rows *r, unsigned i, const char *text, size_t bytes,
     if (is_json && i + 1 == r->columns.n)
         *to++ = '}';
     r->out->bytes = (size_t)(to - r->out->at);
+}
+
+char *rows_put_mark(char *to, const struct rows *r, const struct mark *of_row, unsigned column)
+{
+    const struct mark_column c = r->columns.mark[column];
+    const struct mark *m = &of_row[c.offset];
+    char text[TEXT_TIME_BYTES_MAX];
+    __int128 number = 0;
+
+    if (c.value == MARK_TIME ? m->time_ns == 0 : !mark_decimal(m, c.value, &number))
+        return to;
+    to = rows_are_json(r) ? rows_put_key(to, &r->key[column]) : to;
+    if (c.value != MARK_TIME)
+        return digits_put_price(to, number);
+    if (r->columns.times == TIME_FORM_MS)
+        return digits_put_parts(to, m->time_ns / NS_PER_MS, 0);
+    text_time_put(text, m->time_ns);
+    return rows_put_text(to, r, text, TEXT_TIME_BYTES);
+}
+
+/* Returns whether the column has a value. */
+static bool add_mark(struct rows *r, unsigned column)
+{
+    char *to = buffer_room(r->out, ROWS_CELL_BYTES);
+    const size_t bytes = to != NULL ? (size_t)(rows_put_mark(to, r, r->marks, column) - to) : 0;
+
+    r->out->bytes += bytes;
+    return bytes > 0;
 }
 
 /* --- events ----------------------------------------------------------------------------------- */
@@ -283,7 +312,9 @@ static int csv_event(struct rows *r, struct event_view views[2])
 
         if (i > 0)
             add_char(r, ',');
-        if (r->columns.field[i] != NULL)
+        if (r->columns.mark[i].value != MARK_NONE)
+            (void)add_mark(r, i);
+        else if (r->columns.field[i] != NULL)
             csv_node(r, &views[0], event_message_field(&views[0], r->columns.field[i]));
         else if (member == VERBATIM || (possible >> member & 1) != 0)
             e = csv_cell(r, &views[r->columns.at[i] / ROWS_OF_QUOTE], member);
@@ -325,8 +356,12 @@ static int json_chosen(struct rows *r, struct event_view views[2])
     add_char(r, '{');
     const size_t begin = r->out->bytes;
 
-    for (unsigned i = 0; e == 0 && i < r->columns.n; i++)
-        e = json_cell(r, &views[r->columns.at[i] / ROWS_OF_QUOTE], i);
+    for (unsigned i = 0; e == 0 && i < r->columns.n; i++) {
+        if (r->columns.mark[i].value == MARK_NONE)
+            e = json_cell(r, &views[r->columns.at[i] / ROWS_OF_QUOTE], i);
+        else if (add_mark(r, i))
+            add_char(r, ',');
+    }
     r->out->bytes -= r->out->bytes > begin; /* the last comma */
     add_char(r, '}');
     return e;
@@ -389,7 +424,9 @@ uint32_t rows_fields(const struct rows *r)
 
     for (unsigned i = 0; !r->is_whole && i < r->columns.n; i++)
         set |= r->columns.field[i] != NULL ? rows_fields_of(r->columns.field[i])
-                                           : event_member_fields(r->columns.at[i] % ROWS_OF_QUOTE);
+               : r->columns.mark[i].value == MARK_NONE
+                   ? event_member_fields(r->columns.at[i] % ROWS_OF_QUOTE)
+                   : 0;
     return set;
 }
 

@@ -22,6 +22,7 @@ struct cell {
     const uint64_t *number; /* NULL: no row has a value */
     const uint8_t *const *text;
     uint32_t rest; /* without a vector: the fields of which a row needs one to have a value */
+    bool is_mark;  /* the same: its value is in the marks of the row */
     const uint64_t *scale;
     const uint64_t *pair;             /* if not NULL, a 0 is no value where this is 0, too */
     const uint64_t *quote_time;       /* if not NULL, a row has no value where this is 0 */
@@ -266,6 +267,12 @@ INLINE char *put_row(char *to, struct rows *r, struct writing *w, struct cell *c
                 *to++ = ',';
         } else if ((cell[k].rest & rest) != 0) {
             to = put_restored(to, r, w, i, k);
+        } else if (cell[k].is_mark) {
+            const char *const before = to;
+
+            to = rows_put_mark(to, r, &w->events->marks[i * r->columns.offsets], k);
+            *to = ',';
+            to += !is_json || to > before;
         } else if (!is_json) {
             *to++ = ',';
         }
@@ -312,7 +319,9 @@ int rows_vectors(struct rows *r, const struct event_vectors *events)
 
     assert(!r->is_whole && events->rows <= EVENT_VECTOR_ROWS);
     for (; e == 0 && found < r->columns.n; found++) {
-        if (r->columns.field[found] != NULL)
+        if (r->columns.mark[found].value != MARK_NONE)
+            cell[found] = (struct cell){ .is_mark = true };
+        else if (r->columns.field[found] != NULL)
             e = find_values(&cell[found], events, r->columns.field[found], &r->has_misfits);
         else
             find_cell(&cell[found], events, r->columns.at[found]);

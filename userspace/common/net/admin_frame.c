@@ -30,8 +30,10 @@ enum {
     static_assert(sluice_v1_##message##_size <= sluice_v1_QueryRequest_size, #name);
 ADMIN_REQUESTS(FITS, FITS)
 static_assert(ADMIN_REQUEST_ENCODED_MAX + WATCH_LIST_MAX * (2 + EVENT_SYMBOL_BYTES_MAX) <=
-                  ADMIN_REQUEST_BYTES_MAX,
-              "the longest request");
+                  WATCH_LIST_BYTES_MAX,
+              "the longest request without times");
+
+#define QUERY_TIMES 102u /* the number of QueryRequest.times */
 
 /* Bytes of a field with a one-byte tag. */
 static size_t string_bytes(size_t bytes) { return 1 + wire_varint_bytes(bytes) + bytes; }
@@ -75,7 +77,7 @@ static const pb_msgdesc_t *request_fields(uint32_t which)
 
 bool admin_request_is_known(uint32_t which) { return request_fields(which) != NULL; }
 
-/* nanopb's struct has no room for a watch list, so it gets only the other fields of a query. */
+/* nanopb's struct has no room for a watch list or times, so it gets only the other fields. */
 static int decode_query(struct admin_request *ret, const struct field *body)
 {
     const uint8_t *at = body->data;
@@ -91,15 +93,20 @@ static int decode_query(struct admin_request *ret, const struct field *body)
         at = end;
         if (f.tag == sluice_v1_QueryRequest_symbols_tag && f.wire == PB_WT_STRING)
             e = watch_list_add(&ret->watch, (const char *)f.data, f.bytes);
+        else if (f.tag == QUERY_TIMES && f.wire == PB_WT_STRING)
+            buffer_put(&ret->times, f.data, f.bytes);
         else if (!pb_decode_ex(&in, sluice_v1_QueryRequest_fields, &ret->query, PB_DECODE_NOINIT))
             e = -EBADMSG;
         if (e < 0)
             break;
     }
-    if (e == 0)
+    e = ret->times.failed ? -ENOMEM : e;
+    if (e == 0) {
         watch_list_end(&ret->watch, &ret->query);
-    else
+    } else {
         watch_list_fini(&ret->watch);
+        buffer_fini(&ret->times);
+    }
     return e == 0 || e == -ENOMEM ? e : -EBADMSG;
 }
 
@@ -139,6 +146,9 @@ static bool encode_body(pb_ostream_t *out, const struct admin_request *r)
         fits = pb_encode_tag(out, PB_WT_STRING, sluice_v1_QueryRequest_symbols_tag) &&
                pb_encode_string(out, (const pb_byte_t *)symbol, strlen(symbol));
     }
+    if (fits && r->which == ADMIN_QUERY && r->times.bytes > 0)
+        fits = pb_encode_tag(out, PB_WT_STRING, QUERY_TIMES) &&
+               pb_encode_string(out, r->times.data, r->times.bytes);
     return fits;
 }
 

@@ -16,11 +16,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/output/buffer.h"
 #include "net/admin_requests.h"
 #include "net/watch_list.h"
 #include "proto/admin.pb.h"
 
-#define ADMIN_REQUEST_BYTES_MAX  WATCH_LIST_BYTES_MAX
+#define ADMIN_REQUEST_BYTES_MAX  (WATCH_LIST_BYTES_MAX + TIMES_BYTES_MAX)
 #define ADMIN_RESPONSE_BYTES_MAX (640u * 1024u)
 #define ADMIN_DELIMITER_MAX      5u   /* a varint of 32 bits */
 #define ADMIN_ERROR_BYTES        512u /* AdminResponse.error with its NUL */
@@ -46,6 +47,7 @@ struct admin_request {
         ADMIN_REQUESTS(ADMIN_MEMBER, ADMIN_MEMBER)
     };
     struct watch_list watch; /* beside `query`; on the wire, these are its `symbols` */
+    struct buffer times;     /* the same for its `times` */
 };
 
 struct admin_response {
@@ -73,7 +75,7 @@ int admin_frame_find(const uint8_t *data, size_t bytes, size_t bytes_max, size_t
                      size_t *ret_body);
 
 /* Exactly one body must be there; other fields are skipped. Returns 0, after which the caller owns
- * ret->watch, or -EBADMSG or -ENOMEM. */
+ * ret->watch and ret->times, or -EBADMSG or -ENOMEM. */
 int admin_request_decode(struct admin_request *ret, const uint8_t *message, size_t bytes);
 
 /* Writes the delimited frame; returns its bytes, or -EMSGSIZE when cap is too small. */

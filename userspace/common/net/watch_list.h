@@ -21,8 +21,10 @@
 #define WATCH_LIST_ERROR_BYTES 200u
 #define WATCH_LIST_SHORT_MAX   pb_arraysize(sluice_v1_QueryRequest, symbols)
 
-/* The parameter that marks a POST as a query, whose body is the list. */
+/* The parameters that mark a POST as a query, whose body is the list or a table of times. */
 #define WATCH_LIST_PARAMETER "symbols-file"
+#define TIMES_PARAMETER      "times-file"
+#define TIMES_BYTES_MAX      (16u << 20) /* as a body, or as QueryRequest.times */
 /* An error about --symbols or --symbol uses these texts to describe a valid value. */
 #define WATCH_LIST_COMMAS "1 to 20000 symbols with commas between them, like AAPL,MSFT"
 #define WATCH_LIST_ONE    "a symbol of at most 80 bytes, up to 20000 times"

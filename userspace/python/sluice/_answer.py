@@ -72,7 +72,7 @@ class Answer:
     _stream_schema: Any = None  # once an engine has asked for it
 
     def __init__(self, cluster: Cluster, path: str, parameters: list[tuple[str, str]], progress: bool | None,
-                 times: str | None = None) -> None:
+                 times: str | None = None, body: bytes = b"") -> None:
         self._times = times
         self._cluster, self._progress, self._is_book = cluster, progress, path == "/book"
         self._chooses_decimals = "decimals" not in dict(parameters)
@@ -80,7 +80,7 @@ class Answer:
         self._warns_of_lag = not given.keys() & {"barrier", "max-lag-s"}
         self._is_limited = bool(given.keys() & {"timeout", "scan-max"})
         parameters = [("decimals", given.get("decimals", "18")), *parameters, ("format", "arrow")]
-        parameters, self._body = with_symbols_in_body(parameters)
+        parameters, self._body = (parameters, body) if body else with_symbols_in_body(parameters)
         self._target = path + "?" + "&".join([f"{escaped(name)}={escaped(value)}" for name, value in parameters])
         if len(self._target) > TARGET_BYTES_MAX:
             raise RequestError(f"the query is too long: its URL has {len(self._target)} bytes, and may have at most "

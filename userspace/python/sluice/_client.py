@@ -15,7 +15,7 @@ from . import _profile, _protobuf as pb, _values as values
 from ._answer import Answer, cluster_zone
 from ._batches import Position
 from ._credentials import Path, TokenFile
-from ._errors import Error, RequestError, RetentionError, SendResult
+from ._errors import Error, RequestError, RetentionError, SendResult, require
 from ._event import DETAILS, EPOCH
 from ._group import Assignment, GroupSubscription, Membership
 from ._input import is_table, length
@@ -33,6 +33,7 @@ LOCAL_TIME = re.compile(r"(today|yesterday|\d{4}-\d\d-\d\d)?[ T]?(\d\d?:[\d:.]+)
 
 Names = str | Iterable[str] | None
 Time = str | datetime | date | int | None
+Offset = str | int | timedelta
 Pattern = str | os.PathLike[str] | Mapping[str, Any] | None
 RANGE = {"start": "from", "end": "to"}
 # The numbers that a node takes for milliseconds since 1970: see userspace/common/base/time/when.c.
@@ -280,6 +281,28 @@ class Client:
         return self._ask("/events", options, symbol=symbol, type=type, source=source, start=start, end=end, where=where,
                          columns=columns, limit=limit, with_quote=with_quote, as_sent=as_sent)
 
+    def markouts(self, left: object = "trade", offsets: Offset | Iterable[Offset] | None = None, *,
+                 on: tuple[str, str] = ("symbol", "time"), **options: object) -> Answer:
+        """Each row of `left` with the quote, its time and its mid at each offset, in columns such as `mid_10s`.
+
+        left        "trade", the name of a type of your own, or a table: a pandas or Polars DataFrame, or Arrow data.
+                    The answer has a table's rows in their order, with only their symbols and times.
+        offsets     Such as ["-1s", 0, "10s"], or timedeltas. An offset beyond the end of the quotes gives nulls.
+                    Without offsets, each row gets the quote before it, in columns such as `mid`.
+        on          The table's columns with symbols and times.
+
+        `options` are those of `query`. `columns=["time", "symbol", "mid"]` gives the mid at each offset.
+        """
+        listed = [] if offsets is None else [offsets] if isinstance(offsets, (str, int, timedelta)) else list(offsets)
+        text = None if offsets is None else ",".join(map(offset_text, listed))
+        if isinstance(left, str):
+            if left.lower() == "trade" and text is None:
+                raise RequestError("give offsets, or use query(with_quote=True)")
+            return self._ask("/events", options, with_quote=True, offsets=text, type=left)
+        require("joining a table with quotes", "pyarrow", "numpy")
+        from . import _times_table
+        return self._ask("/events", options, _times_table.as_csv(left, on), offsets=text, times_file="body")
+
     def bars(self, symbol: Names = None, length: str | timedelta = "1m", *, start: Time = None, end: Time = None,
              **options: object) -> Answer:
         """Bars of this length. `options` are those of `sluice query --bars`, with `_` for `-`."""
@@ -297,7 +320,7 @@ class Client:
         """
         return self._ask("/book", options, symbol=symbol, at=at, depth=depth)
 
-    def _ask(self, path: str, options: Mapping[str, object], **named: object) -> Answer:
+    def _ask(self, path: str, options: Mapping[str, object], body: bytes = b"", **named: object) -> Answer:
         given: dict[str, Any] = {**options, **named}
         if given.get("format") is not None:
             raise RequestError("there is no format here: call to_pandas(), to_polars() or to_arrow()")
@@ -309,7 +332,7 @@ class Client:
         if given.get("barrier") is None:
             given["barrier"] = given.get("max_lag_s") is None and not given.get("allow_stale")
         return Answer(self._cluster, path, list(parameters(given, bool(given.get("time_zone")))), self._progress,
-                      times)
+                      times, body)
 
 
 def send_rules(cluster: Cluster, data: object, source: str | None, symbol: str | None, type: str | None,
@@ -390,6 +413,16 @@ def dated(text: str, zone: tzinfo | None) -> str | datetime:
     text = re.sub(r"^(?=\d\d?:)", "today ", text)
     text = text.replace("today", str(now.date())).replace("yesterday", str(now.date() - timedelta(1)))
     return re.sub(r" (?=\d:)", " 0", text)
+
+
+def offset_text(offset: Offset) -> str:
+    """A timedelta gets the largest unit up to seconds in which it is whole."""
+    if not isinstance(offset, timedelta):
+        return str(offset)
+    ns = offset // timedelta(microseconds=1) * 1000 + getattr(offset, "nanoseconds", 0)  # pandas has those
+    unit, name = next((10 ** power, name) for power, name in ((9, "s"), (6, "ms"), (3, "us"), (0, "ns"))
+                      if ns % 10 ** power == 0)
+    return f"{ns // unit}{name}" if ns else "0"
 
 
 def parameters(given: Mapping[str, Any], has_zone: bool) -> Iterator[tuple[str, str]]:

@@ -68,7 +68,13 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
         "--type; with --to TIME, those before that moment") \
     ROW(EVENTS, "with-quote", NULL, \
         FLAG_SET(request.market, sluice_v1_QueryRequest_Market_WITH_QUOTE), \
-        "trades, each with the quote that was in force") \
+        "trades, or events of your own --type, each with the quote in force") \
+    ROW(EVENTS, "offsets", "LIST", FLAG_CALL(request, marks_take_offsets, .takes = MARKS_OFFSETS), \
+        "as --with-quote, with the quote and its mid at each of these offsets\n" \
+        "from the row's time, like -1s,0,1s,10s,1m") \
+    ROW(EVENTS, TIMES_PARAMETER, "FILE", FLAG_TEXT(times_file, .in_full = true), \
+        "as --with-quote, for the rows of this CSV file, which has the columns\n" \
+        "symbol and time") \
     ROW(EVENTS, "quote-age-max", "AGE", \
         FLAG_CALL(request, market_take_quote_age, .takes = MARKET_QUOTE_AGES), \
         "with --with-quote: leave out a quote that is older, like 500ms or 5s") \

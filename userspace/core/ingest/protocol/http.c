@@ -162,7 +162,8 @@ static void head_take(struct worker *w, struct connection *c, struct http_exchan
     }
     x->is_put_events = r->method == METHOD_POST && http_header(r, HEADER_X_AMZ_TARGET).at != NULL;
     if (!x->is_put_events && !is_for_events(w, r)) {
-        if ((r->method == METHOD_POST && !http_query_has(r->query, WATCH_LIST_PARAMETER)) ||
+        if ((r->method == METHOD_POST && !http_query_has(r->query, WATCH_LIST_PARAMETER) &&
+             !http_query_has(r->query, TIMES_PARAMETER)) ||
             r->method == METHOD_PUT)
             path_refused(w, c, x);
         hand_over(w, c, x, http_request_accepts(r, HTTP_EVENT_STREAM));

@@ -88,8 +88,9 @@ static bool reads_type(const sluice_v1_QueryRequest *q, uint32_t type)
 {
     const bool is_tick = type == TYPE(TRADE) || type == TYPE(QUOTE);
 
-    if (q->market == sluice_v1_QueryRequest_Market_WITH_QUOTE)
-        return is_tick;
+    if (q->market == sluice_v1_QueryRequest_Market_WITH_QUOTE &&
+        (type == TYPE(QUOTE) || q->types_count == 0))
+        return type == TYPE(QUOTE) || (is_tick && !q->has_times);
     for (pb_size_t i = 0; i < q->types_count; i++)
         if (q->types[i] == type)
             return true;

@@ -32,6 +32,7 @@ static const char examples[] =
     "  sluice query --symbol AAPL --from 9:30 --bars 1m --format chart\n"
     "  sluice query --type trade --from yesterday --format parquet > trades.parquet\n"
     "  sluice query --symbol IBM --bars 1d --session regular --conditions cta --vwap\n"
+    "  sluice query --symbol AAPL --offsets -1s,0,1s,1m --columns time,price,mid\n"
     "  sluice query --dir /mnt/copy --group-by type\n"
     "\n"
     "Exit codes: 0 ok, 1 the answer is incomplete, 2 usage, 3 cannot reach the daemon,\n"
@@ -156,14 +157,14 @@ int query_main(int argc, char **argv)
         return cli_usage("give one of --count, --group-by and --bars, and only once");
     if (command_line_given(w, "latest") && command_line_given(w, "with-quote"))
         return cli_usage("give one of --latest and --with-quote");
-    if (!command_line_given(w, "timeout") && is_export(&o))
-        o.timeout_s = 86400;
     if (o.request.withdrawal != 0 && (o.request.what != sluice_v1_QueryRequest_What_EVENTS ||
                                       o.request.market != sluice_v1_QueryRequest_Market_NO_MARKET))
         return cli_usage(ANSWER_ONLY_EVENTS);
     o.has_decimals = command_line_given(w, "decimals");
-    o.request.timeout_ms = o.timeout_s * 1000;
     rc = query_options_end(&o);
+    if (!command_line_given(w, "timeout") && is_export(&o))
+        o.timeout_s = 86400;
+    o.request.timeout_ms = o.timeout_s * 1000;
     if (rc == CLI_OK)
         rc = query_print_open(&o);
     if (rc == CLI_OK && o.shape == EVENT_SHAPE_ENVELOPE && o.dir == NULL)
@@ -174,5 +175,6 @@ int query_main(int argc, char **argv)
         rc = o.dir != NULL ? query_local(&o) : query_node(&o);
     export_close(o.export);
     watch_list_fini(&o.watch);
+    buffer_fini(&o.times_table);
     return rc;
 }

@@ -17,7 +17,7 @@ struct query_options {
     const char *dir; /* NULL: a node is asked */
     const char *zone;
     const struct zone *bar_zone; /* only if request.bar_zone is set */
-    const char *from, *to, *as_of, *after, *where, *conditions;
+    const char *from, *to, *as_of, *after, *where, *conditions, *times_file;
     const char *type[32];
     unsigned types;
     uint32_t timeout_s;
@@ -30,8 +30,9 @@ struct query_options {
     uint32_t decimals;
     struct export *export; /* owned; NULL: the format is for people */
     sluice_v1_QueryRequest request;
-    struct watch_list watch; /* beside the request */
-    bool handles_doubt;      /* the caller has dealt with the log's warning about the position */
+    struct watch_list watch;   /* beside the request */
+    struct buffer times_table; /* the same */
+    bool handles_doubt;        /* the caller has dealt with the log's warning about the position */
     /* Gets the events instead of stdout. Returns 0, 1 to end, or a negative errno. NULL: stdout. */
     int (*event)(void *arg, const struct event_out *event);
     void *arg;

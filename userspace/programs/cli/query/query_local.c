@@ -173,6 +173,7 @@ int query_local(struct query_options *o)
         incomplete_wants_json();
     if (rc != CLI_OK)
         return rc;
+    from.times = &o->times_table;
     from.type_name = type_name;
     from.calendars = log_dir_calendars();
     e = parts_open(&from.parts, log, false);

@@ -143,6 +143,7 @@ static void make_request(struct admin_request *ask, const struct query_options *
     ask->which = ADMIN_QUERY;
     ask->query = o->request;
     ask->watch = o->watch;
+    ask->times = o->times_table;
     ask->query.progress_ms = PROGRESS_MS;
     ask->query.allows_stale |= o->common.lag_s_max > 0; /* read_point() has checked that limit */
     if (o->request.market != sluice_v1_QueryRequest_Market_NO_MARKET)
@@ -161,6 +162,8 @@ static void make_request(struct admin_request *ask, const struct query_options *
         ask->query.market = sluice_v1_QueryRequest_Market_WITH_RECENT_QUOTE;
     if (o->request.quote_ties != sluice_v1_QueryRequest_QuoteTies_DEFAULT_TIES)
         ask->query.market = sluice_v1_QueryRequest_Market_WITH_QUOTE_AND_TIES;
+    if (marks_are_wanted(&o->request))
+        ask->query.market = sluice_v1_QueryRequest_Market_WITH_QUOTES_AT_OFFSETS;
     ask->query.has_output = wants_file(o);
     if (ask->query.has_output)
         query_print_describe(o, &ask->query.output);

@@ -21,6 +21,7 @@
 #include "cli/files/zone_dir.h"
 #include "config/settings/settings.h"
 #include "query/market/market.h"
+#include "query/market/times_table.h"
 #include "store/event_out.h"
 
 /* Appends to a list of `max` texts of `cap` bytes each. */
@@ -251,6 +252,38 @@ static int read_times(struct query_options *o)
     return rc;
 }
 
+static int read_times_file(struct query_options *o)
+{
+    const bool is_stdin = strcmp(o->times_file, "-") == 0;
+    const struct times_table to = { &o->times_table, &o->watch, &o->request };
+    char error[TIMES_ERROR_BYTES];
+    const struct zone *zone;
+    const char *zone_name;
+    int rc = times_chosen_zone(&zone, &zone_name);
+    FILE *file = is_stdin ? stdin : fopen(o->times_file, "re");
+
+    if (file == NULL)
+        return cli_error(CLI_USAGE, "%s: %s", o->times_file, strerror(errno));
+    if (rc == CLI_OK && times_table_read(to, &(struct input){ .file = file }, zone, error) < 0)
+        rc = cli_error(CLI_USAGE, "%s: %s", is_stdin ? "stdin" : o->times_file, error);
+    if (!is_stdin)
+        fclose(file);
+    watch_list_end(&o->watch, &o->request);
+    return rc;
+}
+
+/* As marks_are_wanted(), before the types and the file are read. */
+static bool will_have_marks(const struct query_options *o)
+{
+    uint64_t number = 0;
+    const bool are_trades =
+        o->types == 0 || strcasecmp(o->type[0], "trade") == 0 ||
+        (cli_number(o->type[0], UINT8_MAX, &number) && number == sluice_v1_EventType_TRADE);
+
+    return o->times_file != NULL || o->request.offsets[0] != '\0' ||
+           (o->request.market == sluice_v1_QueryRequest_Market_WITH_QUOTE && !are_trades);
+}
+
 int query_options_end(struct query_options *o)
 {
     sluice_v1_QueryRequest *r = &o->request;
@@ -258,11 +291,14 @@ int query_options_end(struct query_options *o)
     struct ingestion_id id;
     int rc;
 
-    watch_list_end(&o->watch, r);
+    if (o->times_file == NULL)
+        watch_list_end(&o->watch, r);
     r->newest_first |= o->order == QUERY_NEWEST;
     r->log_order |= o->order == QUERY_LOG_ORDER;
     if (o->common.json)
         o->format = QUERY_JSON;
+    if (o->format == QUERY_TABLE && o->shape == EVENT_SHAPE_FLAT && will_have_marks(o))
+        o->format = QUERY_CSV; /* the lines of a table have no such columns */
     if (o->shape != EVENT_SHAPE_FLAT && (!events || o->format > QUERY_JSON))
         return cli_usage("--shape is for events as JSON");
     if (o->shape != EVENT_SHAPE_FLAT)
@@ -291,6 +327,8 @@ int query_options_end(struct query_options *o)
         return cli_usage("--barrier and --max-lag-s are for a node, not for --dir");
     type_names_from(o->dir == NULL ? &o->common : NULL);
     rc = read_times(o);
+    if (rc == CLI_OK && o->times_file != NULL)
+        rc = read_times_file(o);
     if (rc == CLI_OK && o->common.barrier) /* it covers the names of types and fields, too */
         rc = read_point(&o->common);
     if (rc == CLI_OK && o->dir != NULL)

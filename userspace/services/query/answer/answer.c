@@ -241,7 +241,7 @@ static int take_overlaps(struct asking *a, char error[ANSWER_ERROR_BYTES])
     const struct pattern *p = a->matcher.pattern;
     unsigned texts = 0;
 
-    if (r->as_sent || r->log_order || r->withdrawal != 0 || q->sources > 0 ||
+    if (r->as_sent || r->log_order || r->withdrawal != 0 || q->sources > 0 || r->has_times ||
         r->market == sluice_v1_QueryRequest_Market_LATEST ||
         r->market == sluice_v1_QueryRequest_Market_BOOK ||
         (q->types > 0 && memchr(q->type, sluice_v1_EventType_TRADE, q->types) == NULL) ||
@@ -274,6 +274,7 @@ static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
     q->stop = a->from->stop;
     q->progress = a->from->progress;
     q->gaps = a->from->gaps;
+    q->times = a->from->times;
     /* A replay is told at the hole, and the state of a market cannot do without any event. */
     if (!r->log_order && r->market == sluice_v1_QueryRequest_Market_NO_MARKET)
         q->hole = a->from->hole ?: &a->hole;

@@ -57,6 +57,7 @@ struct answer_from {
     bool counts_withdrawn;              /* for query_result.withdrawn */
     struct unreplaced_periods *periods; /* gets the times of those events; may be NULL */
     const struct watch_list *watch;     /* beside the request; may be NULL */
+    const struct buffer *times;         /* the same */
     struct bars **bars;                 /* as bars_wanted.state */
 };
 

@@ -115,6 +115,7 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
                                 .counts_withdrawn = q->counts_withdrawn && !q->has_begun,
                                 .periods = q->periods,
                                 .watch = &q->watch,
+                                .times = &q->times,
                                 .bars_setting = q->bars_setting,
                                 .dates = &q->dates,
                                 .standing = &q->standing,
@@ -396,7 +397,8 @@ uint64_t live_query_bytes(const struct live_query *q, uint32_t vector_fields)
     const uint64_t vector_bytes = fields * FIELD_BYTES * types * (scans_ahead ? 4 : 1);
 
     return (has_at_most(q, SMALL_EVENTS_MAX) ? SMALL_QUERY_BYTES : QUERY_BYTES + vector_bytes) +
-           (scans_ahead ? SCANS_AHEAD_BYTES : 0) + q->watch.room * sizeof *q->watch.at;
+           (scans_ahead ? SCANS_AHEAD_BYTES : 0) + q->watch.room * sizeof *q->watch.at +
+           q->times.room;
 }
 
 void live_query_refuse_memory(struct live_query *q)
@@ -424,6 +426,7 @@ void live_query_fini(struct live_query *q)
     q->overlaps = NULL;
     scans_close(q->scans);
     watch_list_fini(&q->watch);
+    buffer_fini(&q->times);
 }
 
 /* Finds the record by its segment's index, if a query has opened that. Otherwise the source walks

@@ -43,6 +43,7 @@ struct live_query {
     struct unreplaced_periods *periods; /* as of struct answer_from */
     struct bars_setting bars_setting;
     struct watch_list watch; /* beside the request; owned */
+    struct buffer times;     /* the same */
     sluice_v1_QueryRequest
         request;            /* the part that is not answered yet, with the rest of the limits */
     sluice_v1_QueryEnd end; /* of all slices so far; its lag is the caller's */

@@ -13,6 +13,7 @@
 
 #include "base/alloc.h"
 #include "base/protobuf/wire.h"
+#include "event/marks.h"
 #include "proto/event.pb.h"
 #include "query/bars/amendments.h"
 #include "query/engine/symbols.h"
@@ -402,8 +403,11 @@ static void take_types(struct query *q, const sluice_v1_QueryRequest *r)
     } else if (is_bars && r->bar_price != sluice_v1_QueryRequest_Price_TRADED) {
         q->types = 1;
         q->type[0] = sluice_v1_EventType_QUOTE;
-    } else if (((is_bars || is_market) && q->types == 0) ||
-               r->market == sluice_v1_QueryRequest_Market_WITH_QUOTE) {
+    } else if (r->market == sluice_v1_QueryRequest_Market_WITH_QUOTE) {
+        q->type[0] = q->types > 0 ? q->type[0] : sluice_v1_EventType_TRADE;
+        q->types = !r->has_times;
+        q->type[q->types++] = sluice_v1_EventType_QUOTE;
+    } else if ((is_bars || is_market) && q->types == 0) {
         q->types = 2;
         q->type[0] = sluice_v1_EventType_TRADE;
         q->type[1] = is_bars ? sluice_v1_EventType_BAR : sluice_v1_EventType_QUOTE;
@@ -524,6 +528,7 @@ void unreplaced_count(struct parts *p, const struct query *q, const sluice_v1_Qu
     asked.deadline_ns = clock_monotonic_ns() + COUNTING_NS;
     asked.hole = &hole;
     take_types(&asked, request);
+    marks_widen(request, &asked.from_ns, &asked.to_ns);
     for (uint32_t i = 0; i < withdrawn_count(list); i++) {
         if (withdrawn_is_settled(list, &list->at[i]))
             continue;

@@ -32,6 +32,7 @@ struct query_place {
     uint64_t epoch; /* only of this source; 0: of any */
 };
 
+struct buffer;
 struct gaps_question;
 struct overlaps;
 struct run;
@@ -81,6 +82,7 @@ struct query {
     struct query_gaps gaps;
     /* Only for bars/standing.h, which leaves out second copies of trades with it. Or NULL. */
     struct overlaps *overlaps;
+    const struct buffer *times; /* only for market/times_table.h; or NULL */
 };
 
 /* Does a count have to look into each event? */

@@ -8,11 +8,16 @@
 #include <sys/param.h>
 
 #include "base/alloc.h"
+#include "base/job/budget.h"
 #include "query/engine/scans.h"
 #include "query/market/market_private.h"
 
 #define QUOTE(field) sluice_v1_Quote_##field##_tag
 #define GROUP_MAX    64u /* stripes that are listed for one visit */
+
+#define KEYS_MAX        65536u
+#define KEYS_MAX_NARROW 16384u /* with whole events, or with less free memory than this: */
+#define PLENTY_BYTES    (128u << 20)
 
 /* The source, and the fields that decide which quote is in force. */
 #define CHOICE_FIELDS                                                                              \
@@ -53,7 +58,7 @@ static void clear_quotes(struct asof_quotes *q)
     q->n = MIN(q->n, 1);
 }
 
-static void forget(struct asof *a)
+void asof_forget(struct asof *a)
 {
     clear_quotes(&a->carried);
     names_fini(&a->carried_symbols);
@@ -61,15 +66,23 @@ static void forget(struct asof *a)
     a->from_ns = a->to_ns = 0;
 }
 
-int asof_init(struct asof *a, uint32_t fields, bool keeps_events, uint64_t age_ns_min,
-              uint64_t age_ns_max)
+uint32_t asof_keys_max(bool keeps_events)
 {
+    return budget_is_tight()                               ? ASOF_KEYS_MIN
+           : keeps_events || budget_is_spent(PLENTY_BYTES) ? KEYS_MAX_NARROW
+                                                           : KEYS_MAX;
+}
+
+int asof_init(struct asof *a, const sluice_v1_QueryRequest *request, uint32_t fields,
+              bool keeps_events)
+{
+    const uint64_t age_ms = request->quote_age_ms_max;
     const uint32_t details = EVENT_DETAIL_BIT(ASOF_FIELDS) - EVENT_DETAIL_BIT(1);
 
     a->fields = (keeps_events ? fields : fields & details) | CHOICE_FIELDS;
     a->keeps_events = keeps_events;
-    a->age_ns_min = age_ns_min;
-    a->age_ns_max = age_ns_max;
+    a->age_ns_min = request->quote_ties != sluice_v1_QueryRequest_QuoteTies_ALL_TIES;
+    a->age_ns_max = age_ms > 0 && age_ms < UINT64_MAX / NS_PER_MS ? age_ms * NS_PER_MS : UINT64_MAX;
     return init_quotes(&a->batch, keeps_events) ?: init_quotes(&a->carried, keeps_events)
                ?: (int)names_get(&a->texts, 0, "", 0);
 }
@@ -82,7 +95,7 @@ void asof_clear(struct asof *a)
 
 void asof_fini(struct asof *a)
 {
-    forget(a);
+    asof_forget(a);
     clear_quotes(&a->batch);
     names_fini(&a->symbols);
     names_fini(&a->texts);
@@ -492,11 +505,12 @@ static uint64_t narrow(struct joining *j, const uint32_t *symbol, uint32_t n)
     return floor_ns;
 }
 
-static void set_source(struct query *q, const struct name *source)
+void asof_ask_source(const struct asof *a, uint32_t source, struct query *q)
 {
+    const struct name *name = &a->texts.at[source];
+
     q->sources = 1;
-    *(char *)mempcpy(q->source[0].text, source->text, MIN(source->bytes, INDEX_SOURCE_BYTES)) =
-        '\0';
+    *(char *)mempcpy(q->source[0].text, name->text, MIN(name->bytes, INDEX_SOURCE_BYTES)) = '\0';
 }
 
 /* Scans backwards for the symbols that need this source. Many symbols are in nearly every chunk, so
@@ -511,7 +525,7 @@ static int scan_back(struct joining *j, uint32_t source, uint32_t *symbol)
         if (needs(&a->symbol[i], source))
             symbol[n++] = i;
     if (source != ASOF_ANY)
-        set_source(&j->query, &a->texts.at[source]);
+        asof_ask_source(a, source, &j->query);
     j->is_complete = source == ASOF_ANY;
     for (size_t stripes = 1; e == 0 && n > 0; stripes = MIN(2 * stripes, GROUP_MAX)) {
         const uint64_t floor_ns = narrow(j, symbol, n);
@@ -539,13 +553,14 @@ static int note_found(void *source, const struct event_out *event)
 }
 
 /* Many feeds have only trades. Finding that out once saves a search for each of their symbols. */
-static int look_at_source(struct joining *j, struct name *source)
+static int look_at_source(struct joining *j, uint32_t source)
 {
+    struct name *name = &j->asof->texts.at[source];
     struct query q = j->quotes;
 
-    set_source(&q, source);
-    source->uses = SOURCE_HAS_NO_QUOTES;
-    return market_read(j->market, &q, true, 1, note_found, source);
+    asof_ask_source(j->asof, source, &q);
+    name->uses = SOURCE_HAS_NO_QUOTES;
+    return name->bytes > 0 ? market_read(j->market, &q, true, 1, note_found, name) : 0;
 }
 
 static int find_earlier(struct joining *j)
@@ -560,7 +575,7 @@ static int find_earlier(struct joining *j)
 
             if (source != ASOF_ANY && s->needed_ns == 0 &&
                 a->texts.at[source].uses == SOURCE_IS_UNKNOWN)
-                e = look_at_source(j, &a->texts.at[source]);
+                e = look_at_source(j, source);
             else if (source != ASOF_ANY && a->texts.at[source].uses == SOURCE_HAS_NO_QUOTES)
                 e = note_known(a, s, source, 0) ?: choose_all(a, s);
             else
@@ -577,13 +592,13 @@ static int join(struct joining *j, uint64_t first_ns, uint64_t last_ns)
     int e;
 
     if (first_ns + 1 < a->to_ns)
-        forget(a);
+        asof_forget(a);
     e = begin_lists(a) ?: scan_forward(j, first_ns, last_ns);
     for (uint32_t i = 0; e == 0 && i < a->symbols.n; i++)
         e = choose_all(a, &a->symbol[i]);
     e = e ?: find_earlier(j);
     if (e != 0)
-        forget(a);
+        asof_forget(a);
     return e;
 }
 

@@ -10,6 +10,7 @@
 #define SLUICE_STORE_MARKET_ASOF_H
 
 #include "cluster/columns/stripe.h"
+#include "proto/admin.pb.h"
 #include "query/index/format/names.h"
 #include "query/market/quote_sides.h"
 
@@ -17,9 +18,11 @@
 #define ASOF_TIME       0u /* in place of a field's number */
 #define ASOF_NO_SYMBOL  UINT32_MAX
 #define ASOF_PREFETCHED 16u        /* positions; asof.sorted has so many more */
+#define ASOF_KEYS_MIN   4096u      /* a batch may always have so many */
 #define ASOF_ANY        UINT32_MAX /* in place of a source */
 
 struct market;
+struct query;
 struct scans;
 
 /* A row of the left side. */
@@ -107,17 +110,41 @@ struct asof {
     uint32_t series_room;
 };
 
-/* fields: those that the reader needs of a quote. age_ns_max: UINT64_MAX for any age. */
-int asof_init(struct asof *a, uint32_t fields, bool keeps_events, uint64_t age_ns_min,
-              uint64_t age_ns_max);
+/* fields: those that the reader needs of a quote, beside its prices and sizes. */
+int asof_init(struct asof *a, const sluice_v1_QueryRequest *request, uint32_t fields,
+              bool keeps_events);
 void asof_fini(struct asof *a);
+
+/* How many keys a batch may have, with the memory that is free now. */
+uint32_t asof_keys_max(bool keeps_events);
 
 /* Empties the batch. */
 void asof_clear(struct asof *a);
+/* Drops what earlier batches have left. The next one may then ask for other symbols. */
+void asof_forget(struct asof *a);
 
 /* Gives the keys their results. They are sorted by time, in either direction. It is cheapest if
  * each batch begins where the one before has ended. */
 int asof_join(struct asof *a, struct market *m);
+
+/* Narrows a query to the source with this number in a->texts. */
+void asof_ask_source(const struct asof *a, uint32_t source, struct query *q);
+
+/* The key's quote. If that has two parts, it is made in `room`. */
+static inline const struct asof_quote *
+asof_quote_of(const struct asof *a, const struct asof_key *key, struct asof_quote *room)
+{
+    const struct asof_quote *quote = &a->batch.at[key->quote], *other = &a->batch.at[key->other];
+
+    if (key->other == 0)
+        return quote;
+    const unsigned venue = quote_sides_venue(quote_sides_of(other->value));
+
+    *room = *quote;
+    if (quote_sides_combine(room->value, other->value))
+        room->value[venue] = other->value[venue];
+    return room;
+}
 
 /* --- asof_own.c: for asof.c and asof_quotes.c ------------------------------------------------- */
 

@@ -34,6 +34,20 @@ int market_take_quote_age(void *request, const char *name, const char *value)
     return e < 0 || r->quote_age_ms_max == 0 ? -EINVAL : 0;
 }
 
+static const char *check_join(const sluice_v1_QueryRequest *r)
+{
+    if (marks_read_offsets(&(struct offsets){ 0 }, r->offsets) < 0)
+        return "offsets takes " MARKS_OFFSETS;
+    if (r->has_times && (r->types_count > 0 || r->pattern[0] != '\0' || r->as_sent ||
+                         r->newest_first || r->log_order || r->after_index != 0))
+        return "times-file gives the table's own rows in their order, so it takes no type, "
+               "pattern, as-sent, order or after";
+    if (has_other_types(r, sluice_v1_EventType_TRADE, sluice_v1_EventType_TRADE) &&
+        !has_own_type(r))
+        return "with-quote gives trades, or one of your own types";
+    return r->log_order ? "with-quote gives trades by time, not in the order of the log" : NULL;
+}
+
 const char *market_check(const sluice_v1_QueryRequest *r)
 {
     const bool has_order = r->newest_first || r->log_order || r->after_index != 0;
@@ -43,6 +57,9 @@ const char *market_check(const sluice_v1_QueryRequest *r)
     if (r->quote_ties != sluice_v1_QueryRequest_QuoteTies_DEFAULT_TIES &&
         r->market != sluice_v1_QueryRequest_Market_WITH_QUOTE)
         return "quote-ties is for with-quote";
+    if ((r->offsets[0] != '\0' || r->has_times) &&
+        r->market != sluice_v1_QueryRequest_Market_WITH_QUOTE)
+        return "offsets and times-file are for with-quote";
     if ((unsigned)r->quote_ties > _sluice_v1_QueryRequest_QuoteTies_MAX)
         return "this version does not know that value of quote-ties";
     if (r->as_sent && ((r->what != sluice_v1_QueryRequest_What_EVENTS && !rows_are_counts(r)) ||
@@ -60,9 +77,7 @@ const char *market_check(const sluice_v1_QueryRequest *r)
             return "latest gives trades and quotes, or one of your own types";
         return has_order ? "latest is sorted by symbol, so it takes neither order nor after" : NULL;
     case sluice_v1_QueryRequest_Market_WITH_QUOTE:
-        if (has_other_types(r, sluice_v1_EventType_TRADE, sluice_v1_EventType_TRADE))
-            return "with-quote gives trades, and no other types";
-        return r->log_order ? "with-quote gives trades by time, not in the order of the log" : NULL;
+        return check_join(r);
     case sluice_v1_QueryRequest_Market_BOOK:
         if (r->symbols_count != 1)
             return "a book is of one symbol";
@@ -126,7 +141,7 @@ int market_give(struct market **market, struct parts *p, const struct query *q,
     m->request = request;
     m->result = ret;
     if (request->market == sluice_v1_QueryRequest_Market_WITH_QUOTE)
-        e = with_quote_give(m, to);
+        e = request->has_times ? with_times_give(m, to) : with_quote_give(m, to);
     else if (!m->is_prepared)
         e = prepare(m);
     while (e == 0 && m->next < m->events.n && (to->limit == 0 || ret->events < to->limit)) {
@@ -142,5 +157,6 @@ void market_free(struct market *m)
         return;
     event_list_fini(&m->events);
     with_quote_free(m->with_quote);
+    with_times_free(m->with_times);
     free(m);
 }

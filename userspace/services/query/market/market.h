@@ -28,7 +28,7 @@ const char *market_check(const sluice_v1_QueryRequest *request);
 /* Can another request go on after the last event of this one? */
 static inline bool market_can_continue(const sluice_v1_QueryRequest *request)
 {
-    return request->what == sluice_v1_QueryRequest_What_EVENTS &&
+    return request->what == sluice_v1_QueryRequest_What_EVENTS && !request->has_times &&
            request->market != sluice_v1_QueryRequest_Market_LATEST &&
            request->market != sluice_v1_QueryRequest_Market_BOOK;
 }

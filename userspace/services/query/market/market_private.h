@@ -23,6 +23,7 @@ struct market {
     bool is_prepared;
 
     struct with_quote *with_quote; /* in place of those three, for trades with quotes */
+    struct with_times *with_times; /* the same for a user's table */
 };
 
 /* Each of these fills m->events. */
@@ -36,6 +37,9 @@ int latest_settle(struct market *m, const struct query *q, struct last_events *t
 /* Gives trades with their quotes, until the reader or the query ends. */
 int with_quote_give(struct market *m, struct query_reader *to);
 void with_quote_free(struct with_quote *w); /* safe on NULL */
+/* The same for the rows of query.times. */
+int with_times_give(struct market *m, struct query_reader *to);
+void with_times_free(struct with_times *w);
 
 /* The query for events of one type, with the other conditions of m's. */
 struct query market_query(const struct market *m, uint8_t type);

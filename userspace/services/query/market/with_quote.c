@@ -2,6 +2,8 @@
  * with_quote.c - gives trades the quotes that were in force. It reads a batch of trades twice:
  * first only their keys, for asof.h, and then with the reader's fields. So the trades reach the
  * reader as those of any query do, and nothing of them is copied.
+ *
+ * With marks, the keys go to markouts.h instead, and the "trades" may be events of a user's type.
  */
 #include "query/market/market_private.h"
 
@@ -10,26 +12,20 @@
 
 #include "base/alloc.h"
 #include "base/decimal.h"
-#include "base/job/budget.h"
 #include "base/protobuf/wire_copy.h"
 #include "query/bars/standing.h"
-#include "query/market/asof.h"
+#include "query/market/markouts.h"
 
 #define EVENT(field) sluice_v1_Event_##field##_tag
 #define QUOTE(field) sluice_v1_Quote_##field##_tag
 #define TRADE(field) sluice_v1_Trade_##field##_tag
 
-/* Batches grow, so that an answer begins early. Two batches share the stripe where they meet. */
-#define KEYS_MIN        4096u
-#define KEYS_MAX        65536u
-#define KEYS_MAX_NARROW 16384u /* with whole events, or with less free memory than this: */
-#define PLENTY_BYTES    (128u << 20)
-#define LOOKED_PER_KEY  32u /* a pattern that leaves out more ends a batch early */
-#define SYMBOL_HINTS    8192u
+#define LOOKED_PER_KEY 32u /* a pattern that leaves out more ends a batch early */
+#define SYMBOL_HINTS   8192u
 
 #define KEY_FIELDS                                                                                 \
     (EVENT_TOP_BIT(EVENT(source)) | EVENT_TOP_BIT(EVENT(timestamp_ns)) |                           \
-     EVENT_TOP_BIT(EVENT(symbol)) | EVENT_DETAIL_BIT(TRADE(currency)))
+     EVENT_TOP_BIT(EVENT(symbol)))
 #define RECORD_FIELDS (EVENT_DETAIL_BIT(TRADE(sequence)) | EVENT_DETAIL_BIT(TRADE(trade_id)))
 
 /* One of the two readings of the trades. */
@@ -40,6 +36,7 @@ struct pass {
 
 struct with_quote {
     struct asof asof;
+    struct markouts markouts; /* without offsets, unless marks are wanted */
     struct pass of_keys, of_trades;
     struct standing standing;
     /* Trades get their own quotes. Trade ids are slow to read, so the keys are read with
@@ -71,6 +68,8 @@ struct with_quote {
     const uint8_t *text[ASOF_FIELDS][EVENT_VECTOR_ROWS];
 };
 
+static bool has_marks(const struct with_quote *w) { return w->markouts.offsets.n > 0; }
+
 /* The fields of some trades that make their keys. */
 struct key_vectors {
     uint32_t rows;
@@ -81,11 +80,16 @@ struct key_vectors {
 
 static struct key_vectors keys_of(const struct event_vectors *v)
 {
+    static const uint64_t no_bytes[EVENT_VECTOR_ROWS];
+    static const uint8_t *const no_text[EVENT_VECTOR_ROWS];
+    const struct event_vector none = { no_bytes, no_text };
+    const bool are_trades = v->type == sluice_v1_EventType_TRADE;
+
     return (struct key_vectors){ .rows = v->rows,
                                  .time_ns = v->top[EVENT(timestamp_ns)].number,
                                  .symbol = v->top[EVENT(symbol)],
                                  .source = v->top[EVENT(source)],
-                                 .currency = v->detail[TRADE(currency)] };
+                                 .currency = are_trades ? v->detail[TRADE(currency)] : none };
 }
 
 /* The result borrows from w and from the event. */
@@ -94,7 +98,7 @@ static struct key_vectors key_of(struct with_quote *w, const struct event_out *e
     struct index_fields f;
 
     index_fields_of(&f, event);
-    const struct wire currency = event_currency(&f);
+    const struct wire currency = f.has_trade ? event_currency(&f) : wire_init(NULL, 0);
 
     w->single =
         (struct single){ .text = { f.symbol, f.source, currency.at },
@@ -131,7 +135,8 @@ static int read_trades(struct with_quote *w, struct pass *pass, const struct que
     to.newest_first = m->request->newest_first;
     to.after = pass->after;
     to.arg = w;
-    to.fields |= KEY_FIELDS;
+    to.fields |=
+        KEY_FIELDS | (marks_are_of_trades(m->request) ? EVENT_DETAIL_BIT(TRADE(currency)) : 0);
     to.scans = &pass->scans;
     return m->request->as_sent ? query_read(m->parts, q, &to, &w->part)
                                : standing_read(&w->standing, m->parts, q, &to, &w->part);
@@ -270,16 +275,15 @@ static int join_batch(struct with_quote *w, const struct query *q)
 {
     struct market *m = w->market;
     const uint64_t limit = m->request->limit > 0 ? m->request->limit - m->result->events : 0;
-    const uint64_t most = budget_is_tight()                                       ? KEYS_MIN
-                          : w->asof.keeps_events || budget_is_spent(PLENTY_BYTES) ? KEYS_MAX_NARROW
-                                                                                  : KEYS_MAX;
+    const uint64_t most = markouts_keys_max(&w->markouts, asof_keys_max(w->asof.keeps_events));
 
     if (w->is_full) {
         m->result->last = w->passed.index != 0 ? w->passed : m->result->last;
         m->result->full = true;
         return 1;
     }
-    w->keys_max = (uint32_t)MIN(MAX(4 * w->keys_max, KEYS_MIN), most);
+    /* Batches grow, so that an answer begins early. Two share the stripe where they meet. */
+    w->keys_max = (uint32_t)MIN(MAX(4 * w->keys_max, ASOF_KEYS_MIN), most);
     if (q->events_read_max > 0) /* so that some trades are given before that many are read */
         w->keys_max = (uint32_t)MIN(w->keys_max, q->events_read_max / LOOKED_PER_KEY + 1);
     w->next = 0;
@@ -303,7 +307,7 @@ static int join_batch(struct with_quote *w, const struct query *q)
     w->part.full &= !w->is_full;
     e = market_account(m, &w->part, e);
     if (e == 0 && w->asof.keys > 0)
-        e = asof_join(&w->asof, m);
+        e = has_marks(w) ? markouts_join(&w->markouts, &w->asof, m) : asof_join(&w->asof, m);
     w->is_full |= q->events_read_max > 0 && m->result->events_read >= q->events_read_max;
     return e;
 }
@@ -336,22 +340,6 @@ static bool have_next_keys(const struct with_quote *w, const struct key_vectors 
             return false;
     }
     return true;
-}
-
-/* The key's quote. If that has two parts, it is made in `room`. */
-static inline const struct asof_quote *quote_of(const struct asof *a, const struct asof_key *key,
-                                                struct asof_quote *room)
-{
-    const struct asof_quote *quote = &a->batch.at[key->quote], *other = &a->batch.at[key->other];
-
-    if (key->other == 0)
-        return quote;
-    const unsigned venue = quote_sides_venue(quote_sides_of(other->value));
-
-    *room = *quote;
-    if (quote_sides_combine(room->value, other->value))
-        room->value[venue] = other->value[venue];
-    return room;
 }
 
 static int make_vectors(struct with_quote *w, const struct asof_quote *const *quote, uint32_t rows,
@@ -399,13 +387,17 @@ static int on_vectors(void *arg, const struct event_vectors *trades, struct quer
 
     if (!have_next_keys(w, keys_of(trades)))
         return 1;
-    for (uint32_t row = 0; row < trades->rows; row++) {
-        quote[row] = quote_of(&w->asof, &key[row], &w->combined[row]);
-        __builtin_prefetch(quote[row]);
+    if (has_marks(w)) {
+        joined.marks = markouts_of(&w->markouts, w->next);
+    } else {
+        for (uint32_t row = 0; row < trades->rows; row++) {
+            quote[row] = asof_quote_of(&w->asof, &key[row], &w->combined[row]);
+            __builtin_prefetch(quote[row]);
+        }
+        if ((e = make_vectors(w, quote, trades->rows, &quotes)) < 0)
+            return e;
+        joined.quote = &quotes;
     }
-    if ((e = make_vectors(w, quote, trades->rows, &quotes)) < 0)
-        return e;
-    joined.quote = &quotes;
     note_given(w, trades->rows, last);
     e = w->to->vectors(w->to->arg, &joined, last);
     w->is_cut = e > 0;
@@ -450,10 +442,11 @@ static int on_event(void *arg, const struct event_out *trade)
     if (key->quote != 0)
         e = a->keeps_events ? quote_sides_join(&w->joined, asof_event(&a->batch, key->quote),
                                                asof_event(&a->batch, key->other))
-                            : add_encoded(w, quote_of(a, key, w->combined));
+                            : add_encoded(w, asof_quote_of(a, key, w->combined));
     if (e < 0)
         return e;
     joined.quote = key->quote != 0 ? event_list_get(&w->joined, 0) : NULL;
+    joined.marks = has_marks(w) ? markouts_of(&w->markouts, w->next) : NULL;
     note_given(w, 1, (struct query_place){ trade->index, trade->slot, trade->epoch });
     e = w->to->each(w->to->arg, &joined);
     w->is_cut = e > 0;
@@ -479,23 +472,24 @@ static int give_batch(struct with_quote *w, struct query q)
 
 static int open_join(struct market *m, const struct query_reader *to)
 {
-    const uint64_t age_ms = m->request->quote_age_ms_max;
-    const bool takes_all = m->request->quote_ties == sluice_v1_QueryRequest_QuoteTies_ALL_TIES;
+    const sluice_v1_QueryRequest *r = m->request;
+    const bool wants_marks = marks_are_wanted(r);
     struct with_quote *w = m->with_quote = alloc_sparse(sizeof *w);
 
     if (w == NULL)
         return -ENOMEM;
     w->of_keys.after = w->of_trades.after = to->after;
-    w->takes_own = !takes_all && m->request->quote_ties != sluice_v1_QueryRequest_QuoteTies_NO_TIES;
+    w->takes_own =
+        marks_are_of_trades(r) && r->quote_ties <= sluice_v1_QueryRequest_QuoteTies_OWN_TIES;
     w->key_fields = w->takes_own ? EVENT_DETAIL_BIT(TRADE(venue)) : 0;
-    return asof_init(&w->asof, to->fields, to->vectors == NULL, takes_all ? 0 : 1,
-                     age_ms > 0 && age_ms < UINT64_MAX / NS_PER_MS ? age_ms * NS_PER_MS
-                                                                   : UINT64_MAX);
+    return asof_init(&w->asof, r, to->fields, to->vectors == NULL && !wants_marks)
+               ?: (wants_marks ? markouts_init(&w->markouts, r) : 0);
 }
 
 int with_quote_give(struct market *m, struct query_reader *to)
 {
-    const struct query q = market_query(m, sluice_v1_EventType_TRADE);
+    const struct query q =
+        market_query(m, m->query->types > 0 ? m->query->type[0] : sluice_v1_EventType_TRADE);
     int e = m->with_quote == NULL ? open_join(m, to) : 0;
     struct with_quote *w = m->with_quote;
     const struct query *const asked = m->query;
@@ -528,6 +522,7 @@ void with_quote_free(struct with_quote *w)
     if (w == NULL)
         return;
     asof_fini(&w->asof);
+    markouts_fini(&w->markouts);
     pass_fini(&w->of_keys);
     pass_fini(&w->of_trades);
     standing_fini(&w->standing);

@@ -384,8 +384,9 @@ int connection_work(struct admin_answerer *a, struct admin_connection *c, uint64
                         certificate_role_name(c->role));
     }
     if (c->query != NULL)
-        query_take_watch_list(c, &request.watch);
+        query_take_lists(c, &request);
     watch_list_fini(&request.watch);
+    buffer_fini(&request.times);
     return 1;
 }
 

@@ -207,8 +207,8 @@ bool remote_wants_events(const struct admin_connection *c);
 bool remote_may(const struct admin_connection *c, const struct admin_row *row);
 
 /* serve/admin/admin_query.c */
-/* After query_begin(): takes the list that is beside the request, and leaves it empty. */
-void query_take_watch_list(struct admin_connection *c, struct watch_list *watch);
+/* After query_begin(): takes the lists that are beside the request, and leaves them empty. */
+void query_take_lists(struct admin_connection *c, struct admin_request *request);
 void query_begin_get(struct admin_answerer *a, struct admin_connection *c,
                      const struct live_get *get);
 /* Would query_work() do anything now? */

@@ -284,7 +284,8 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
         request->what == sluice_v1_QueryRequest_What_BARS_WITH_STORED)
         q->query.request.what = sluice_v1_QueryRequest_What_BARS;
     if (request->market == sluice_v1_QueryRequest_Market_WITH_RECENT_QUOTE ||
-        request->market == sluice_v1_QueryRequest_Market_WITH_QUOTE_AND_TIES)
+        request->market == sluice_v1_QueryRequest_Market_WITH_QUOTE_AND_TIES ||
+        request->market == sluice_v1_QueryRequest_Market_WITH_QUOTES_AT_OFFSETS)
         q->query.request.market = sluice_v1_QueryRequest_Market_WITH_QUOTE;
     q->query.calendars = a->source.calendars;
     if (request->timeout_ms == 0)
@@ -295,15 +296,21 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
     }
     q->query.more = true;
     c->query = q;
-    if (request->has_output)
+    if (request->has_output) {
         open_export(c);
+    } else if (marks_are_wanted(&q->query.request)) {
+        connection_fail(c, EINVAL, false, "quotes at offsets need an output");
+        query_leave(c);
+    }
 }
 
-void query_take_watch_list(struct admin_connection *c, struct watch_list *watch)
+void query_take_lists(struct admin_connection *c, struct admin_request *request)
 {
     assert(!task_runs(&c->query->task) && c->query->query.watch.n == 0);
-    c->query->query.watch = *watch;
-    *watch = (struct watch_list){ 0 };
+    c->query->query.watch = request->watch;
+    c->query->query.times = request->times;
+    request->watch = (struct watch_list){ 0 };
+    request->times = (struct buffer){ 0 };
 }
 
 void query_begin_get(struct admin_answerer *a, struct admin_connection *c,

@@ -189,9 +189,10 @@ bool http_role_check(struct http_connection *c, const struct admin_row *row)
 /* Only known parameters are kept, because a client may put its token into another one. */
 void http_audit_request(const struct http_connection *c, const struct admin_row *row)
 {
-    static const char *const kept[] = { "symbol", "symbols", WATCH_LIST_PARAMETER,
-                                        "source", "type",    "from",
-                                        "to",     "format",  "name" };
+    static const char *const kept[] = { "symbol",       "symbols", WATCH_LIST_PARAMETER,
+                                        "source",       "type",    "from",
+                                        "to",           "format",  "name",
+                                        TIMES_PARAMETER };
     struct http_text rest = c->request.query, name, value;
     char what[256];
     size_t n;

@@ -14,6 +14,7 @@
 #include "config/quantity.h"
 #include "net/http/http_query.h"
 #include "config/settings/settings_zone.h"
+#include "query/market/times_table.h"
 #include "serve/admin/admin.h"
 #include "serve/query_flags.h"
 #include "telemetry/ledger.h"
@@ -39,7 +40,7 @@ struct reading {
     sluice_v1_QueryRequest request;
     struct watch_list watch; /* only queries and /gaps collect one */
     struct gaps_parameters gaps;
-    const char *from, *to, *as_of, *at, *zone, *after, *where, *conditions, *columns;
+    const char *from, *to, *as_of, *at, *zone, *after, *where, *conditions, *columns, *times_file;
     const char *venue, *producer, *dir; /* only the command line has the last one */
     enum query_order order;
     enum http_format format;
@@ -328,10 +329,12 @@ static int open_zone(struct reading *r, struct zone **ret)
         return zone_open(ret, r->zone, error) == 0 ? 0 : REFUSE(r->error, "time-zone: %s", error);
     for (size_t i = 0; i < COUNT_OF(times) && in_need == NULL; i++)
         in_need = when_needs_zone(times[i]) ? times[i] : NULL;
-    if (in_need == NULL)
+    if (in_need == NULL && r->times_file == NULL)
         return 0;
     if (find_cluster_zone(r, &cluster) < 0)
         return -EINVAL;
+    if (cluster.name[0] == '\0' && in_need == NULL) /* the times of a table may have their own */
+        return 0;
     if (cluster.name[0] == '\0')
         return REFUSE(r->error, "'%.60s' has no time zone: give time-zone, " SETTINGS_ZONE_ADVICE,
                       in_need);
@@ -375,6 +378,34 @@ static int read_times(struct reading *r, uint64_t *from_ns, uint64_t *to_ns)
     return e;
 }
 
+static ssize_t read_body(void *rest, void *to, size_t bytes_max)
+{
+    struct http_text *body = rest;
+    const size_t bytes = MIN(body->bytes, bytes_max);
+
+    memcpy(to, body->at, bytes);
+    *body = (struct http_text){ body->at + bytes, body->bytes - bytes };
+    return (ssize_t)bytes;
+}
+
+static int read_times_file(struct reading *r, struct buffer *ret)
+{
+    struct http_text body = r->with->body;
+    const struct input in = { .read = read_body, .arg = &body, .is_whole = true };
+    char error[TIMES_ERROR_BYTES];
+    struct zone *z = NULL;
+
+    if (strcmp(r->times_file, "body") != 0 || body.at == NULL)
+        return REFUSE(r->error, TIMES_PARAMETER " takes `body`, in a POST with the table as CSV");
+    int e = open_zone(r, &z);
+
+    if (e == 0 &&
+        times_table_read((struct times_table){ ret, &r->watch, &r->request }, &in, z, error) < 0)
+        e = REFUSE(r->error, TIMES_PARAMETER ": %s", error);
+    zone_close(z);
+    return e;
+}
+
 /* Puts the options that were kept aside into the request. */
 static int end_request(struct reading *r, uint64_t *ret_log_epoch)
 {
@@ -405,8 +436,9 @@ bool parameters_expect_other_types(const struct parameters_from *from)
 }
 
 int parameters_query(sluice_v1_QueryRequest *ret, struct watch_list *ret_watch,
-                     struct http_output *ret_output, const struct parameters_from *from,
-                     enum query_route route, char error[PARAMETERS_ERROR_BYTES])
+                     struct buffer *ret_times, struct http_output *ret_output,
+                     const struct parameters_from *from, enum query_route route,
+                     char error[PARAMETERS_ERROR_BYTES])
 {
     struct reading r = {
         .with = from, .format = from->accepted, .decimals = NO_DECIMALS, .error = error
@@ -425,16 +457,18 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct watch_list *ret_watch,
         r.request.market = route == ROUTE_LATEST ? sluice_v1_QueryRequest_Market_LATEST
                                                  : sluice_v1_QueryRequest_Market_BOOK;
     e = take_all(&r, groups[route]) ?: put_output(&r, ret_output);
+    e = e ?: end_request(&r, &ret_output->log_epoch);
+    if (e == 0 && r.times_file != NULL)
+        e = read_times_file(&r, ret_times);
     watch_list_end(&r.watch, &r.request);
     *ret_watch = r.watch;
-    e = e ?: end_request(&r, &ret_output->log_epoch);
     if (e < 0)
         return e;
     *ret = r.request;
     events = ret->what == sluice_v1_QueryRequest_What_EVENTS;
     /* Only events as JSON can say that more follow. All other answers would be cut silently. */
     is_export = (events || route == ROUTE_BARS) && ret_output->format > FORMAT_JSON;
-    if (events && !is_export && !r.has_limit && route == ROUTE_EVENTS)
+    if (events && !is_export && !r.has_limit && route == ROUTE_EVENTS && !ret->has_times)
         ret->limit = PARAMETERS_LIMIT;
     if (ret->timeout_ms == 0)
         ret->timeout_ms = (is_export && ret->limit == 0 ? TIMEOUT_S_MAX : TIMEOUT_S) * 1000;

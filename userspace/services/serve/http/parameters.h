@@ -68,11 +68,12 @@ struct http_output {
 
 enum query_route { ROUTE_EVENTS, ROUTE_BARS, ROUTE_LATEST, ROUTE_BOOK };
 
-/* A type that is not known is taken for the name of an unknown type. The caller owns *ret_watch,
- * also after an error. */
+/* A type that is not known is taken for the name of an unknown type. The caller owns *ret_watch
+ * and *ret_times, which begins empty, also after an error. */
 int parameters_query(sluice_v1_QueryRequest *ret, struct watch_list *ret_watch,
-                     struct http_output *ret_output, const struct parameters_from *from,
-                     enum query_route route, char error[PARAMETERS_ERROR_BYTES]);
+                     struct buffer *ret_times, struct http_output *ret_output,
+                     const struct parameters_from *from, enum query_route route,
+                     char error[PARAMETERS_ERROR_BYTES]);
 /* For one event, by its path. Parameters that are not known are ignored, as they always were. */
 int parameters_event(struct http_output *ret_output, struct http_text query,
                      char error[PARAMETERS_ERROR_BYTES]);

@@ -553,7 +553,8 @@ static bool read_request(struct query_stream *q, struct http_connection *c)
     char error[PARAMETERS_ERROR_BYTES];
 
     q->is_unread = false;
-    if (parameters_query(r, &q->query.watch, &q->output, &from, q->route, error) < 0)
+    if (parameters_query(r, &q->query.watch, &q->query.times, &q->output, &from, q->route, error) <
+        0)
         http_refuse(c, 400, "%s", error);
     /* Where nobody expects events of unknown types, such a name is a mistake. */
     else if (r->other_types_count > 0 && !parameters_expect_other_types(&from))

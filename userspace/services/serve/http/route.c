@@ -367,10 +367,11 @@ void http_route(struct http_answerer *a, struct http_connection *c)
     static const char for_sdk[] = "{\"__type\":\"ServiceUnavailable\",\"message\":\"" NOT_YET "\"}";
     const struct http_serve_config *config = a->config;
     const struct route *route = find_route(c->request.path);
-    /* Only this parameter tells a query from a producer that has a wrong path. */
+    /* Only these parameters tell a query from a producer that has a wrong path. */
+    const bool has_times = http_query_has(c->request.query, TIMES_PARAMETER);
     const bool has_list = route != NULL && route->row == ADMIN_QUERY &&
                           c->request.method == METHOD_POST &&
-                          http_query_has(c->request.query, WATCH_LIST_PARAMETER);
+                          (has_times || http_query_has(c->request.query, WATCH_LIST_PARAMETER));
 
     /* A request with a body comes here a second time. */
     if (route != NULL && route->row != OPEN && config->authorize != NULL && !c->upload.is_whole) {
@@ -393,6 +394,7 @@ void http_route(struct http_answerer *a, struct http_connection *c)
         http_refuse(c, 405, "this path is only for GET and HEAD");
     else if (route->is_stream && a->readers >= config->readers_max)
         http_refuse(c, 503, HTTP_READERS_REACHED);
-    else if (!has_list || http_receive_body(c, WATCH_LIST_BYTES_MAX, a->now_ns))
+    else if (!has_list ||
+             http_receive_body(c, has_times ? TIMES_BYTES_MAX : WATCH_LIST_BYTES_MAX, a->now_ns))
         route->answer(a, c);
 }

@@ -155,7 +155,7 @@ int event_batch_open(struct event_batch **ret, const struct column_schema *schem
     for (unsigned i = 0; i < schema->columns; i++) {
         if (schema->column[i]->field != NULL)
             event_batch_add_field(b, i);
-        else
+        else if (schema->column[i]->id < EVENT_COLUMNS_END)
             b->of[schema->column[i]->id] = &b->rows.vector[i];
     }
     for (enum part part = 0; part < PARTS; part++) {

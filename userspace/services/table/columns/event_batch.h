@@ -25,8 +25,8 @@
 struct event_batch;
 
 /* The schema is copied. It has columns of event_columns.h and schema_columns.h, which are borrowed.
- * With groups_others, all types that Sluice does not know are `_other` in `type`, so that the
- * column can be a partition's. */
+ * The caller fills any others. With groups_others, all types that Sluice does not know are `_other`
+ * in `type`, so that the column can be a partition's. */
 int event_batch_open(struct event_batch **ret, const struct column_schema *schema,
                      bool groups_others);
 /* b may be NULL. */

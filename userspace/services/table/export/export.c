@@ -20,6 +20,7 @@
 #include "table/columns/event_batch.h"
 #include "table/columns/schema_columns.h"
 #include "table/export/export_columns.h"
+#include "table/export/export_marks.h"
 #include "table/parquet/parquet_queue.h"
 
 /* A node has one batch for each reader, so they are smaller than the row groups of a table. */
@@ -167,7 +168,9 @@ static int describe_all(struct export *x, struct column_schema *to)
             e = add_field(x, to, chosen->field[i], chosen->name[i]);
             continue;
         }
-        x->column[i] = describe(x, chosen->at[i], chosen->field[i]);
+        x->column[i] = chosen->mark[i].value != MARK_NONE
+                           ? export_marks_column(chosen, i)
+                           : describe(x, chosen->at[i], chosen->field[i]);
         x->column[i].name = chosen->name[i];
         to->column[to->columns++] = &x->column[i];
     }
@@ -396,11 +399,15 @@ static int refuse_rounding(struct export *x)
                      COLUMN_DECIMALS, DECIMAL_SCALE_MAX);
 }
 
-/* `added` is the result of adding events to the batch. */
-static int check_added(struct export *x, int added)
+/* `added` is the result of adding n events to the batch. They still lack their marks. */
+static int end_rows(struct export *x, int added, const struct mark *marks, uint32_t n)
 {
-    if (added < 0)
-        return added;
+    const int of_marks =
+        added >= 0 && x->chosen->offsets > 0 ? export_marks_put(x->batch, x->chosen, marks, n) : 0;
+
+    if (added < 0 || of_marks < 0)
+        return MIN(added, of_marks);
+    added = MAX(added, of_marks);
     if (added > 0 && !x->options.has_decimals)
         return refuse_rounding(x);
     if (event_batch_lost_value(x->events))
@@ -417,11 +424,12 @@ int export_event(struct export *x, const struct event_out *event,
 {
     const struct event_out *quote = event->quote;
 
+    x->text.marks = event->marks;
     if (x->options.format == EXPORT_TEXT)
         return rows_event(&x->text, event->event, event->event_bytes, event->enrichment,
                           event->enrichment_bytes, quote != NULL ? quote->event : NULL,
                           quote != NULL ? quote->event_bytes : 0, type_name);
-    return check_added(x, event_batch_add(x->events, event, quote, type_name));
+    return end_rows(x, event_batch_add(x->events, event, quote, type_name), event->marks, 1);
 }
 
 /* How many rows from `from` on can be added at once? A body that is not ordinary ends them. */
@@ -451,9 +459,16 @@ int export_vectors(struct export *x, const struct event_vectors *events)
     if (x->options.format == EXPORT_TEXT && !as_events)
         return rows_vectors(&x->text, events);
     for (uint32_t from = 0, n; e == 0 && from < events->rows; from += MAX(n, 1)) {
+        const struct mark *marks =
+            events->marks != NULL ? events->marks + from * x->chosen->offsets : NULL;
+
         n = as_events ? 0 : count_usual(x, events, from);
-        e = n > 0 ? check_added(x, event_batch_add_vectors(x->events, events, from, n))
-                  : events->event(events, from, &event) ?: export_event(x, &event, NULL);
+        if (n > 0) {
+            e = end_rows(x, event_batch_add_vectors(x->events, events, from, n), marks, n);
+        } else if ((e = events->event(events, from, &event)) == 0) {
+            event.marks = marks;
+            e = export_event(x, &event, NULL);
+        }
     }
     return e;
 }

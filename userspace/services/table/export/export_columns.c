@@ -11,6 +11,7 @@
 #include "event/event_view.h"
 #include "proto/event.pb.h"
 #include "table/columns/event_batch.h"
+#include "table/export/export_marks.h"
 
 #define REFUSE(error, ...) text_refuse(error, EXPORT_ERROR_BYTES, __VA_ARGS__)
 
@@ -22,6 +23,7 @@ static void add(struct rows_columns *list, unsigned at, const char *name)
     assert(list->n < ROWS_COLUMNS_MAX);
     list->at[list->n] = (uint8_t)at;
     list->field[list->n] = NULL;
+    list->mark[list->n] = (struct mark_column){ MARK_NONE };
     list->name[list->n++] = name;
 }
 
@@ -43,7 +45,19 @@ static bool is_of_quote(enum event_column id)
 
 static bool has_quotes(const sluice_v1_QueryRequest *r)
 {
-    return r->market == sluice_v1_QueryRequest_Market_WITH_QUOTE;
+    return r->market == sluice_v1_QueryRequest_Market_WITH_QUOTE && !marks_are_wanted(r);
+}
+
+static void list_times_table(struct rows_columns *ret, bool is_text)
+{
+    if (is_text) {
+        add(ret, (unsigned)event_member_find("timestamp", strlen("timestamp")), "timestamp");
+        add(ret, (unsigned)event_member_find("symbol", strlen("symbol")), "symbol");
+    } else {
+        add(ret, EVENT_COLUMN_TIME, "time");
+        add(ret, EVENT_COLUMN_TIME_NS, "time_ns");
+        add(ret, EVENT_COLUMN_SYMBOL, "symbol");
+    }
 }
 
 static void list_trade_with_quote(struct rows_columns *ret)
@@ -75,6 +89,8 @@ static void list_all(struct rows_columns *ret, const sluice_v1_QueryRequest *r, 
         if (rows_group_name(r) != NULL)
             add(ret, ROWS_COUNT_GROUP, rows_group_name(r));
         add(ret, ROWS_COUNT_EVENTS, "events");
+    } else if (r->has_times) {
+        list_times_table(ret, is_text);
     } else if (is_text && has_quotes(r)) {
         list_trade_with_quote(ret);
     } else if (is_text) {
@@ -105,6 +121,8 @@ static bool is_usual(enum event_column id, const sluice_v1_QueryRequest *r,
                                event_batch_fills(id, sluice_v1_EventType_QUOTE)
                      : r->market == sluice_v1_QueryRequest_Market_BOOK
                          ? event_batch_fills(id, sluice_v1_EventType_ORDERBOOK)
+                     : marks_are_wanted(r) && r->types_count == 0
+                         ? event_batch_fills(id, sluice_v1_EventType_TRADE)
                          : r->types_count == 0;
 
     for (pb_size_t i = 0; i < r->types_count; i++)
@@ -129,6 +147,78 @@ static void choose_usual(struct rows_columns *ret, const sluice_v1_QueryRequest 
     for (pb_size_t i = 0; are_events(r) && i < r->types_count; i++)
         if (r->types[i] >= SETTINGS_CUSTOM_MIN && r->types[i] < SETTINGS_TYPES)
             ret->whole.of[r->types[i]] = event_reading_schemas(ret->reading)->of[r->types[i]];
+}
+
+/* Returns false if there is no room for another column. */
+static bool add_made(struct export_columns *c, const char *name, const char *suffix)
+{
+    const unsigned n = c->chosen.n;
+
+    if (n == ROWS_COLUMNS_MAX || strlen(name) + strlen(suffix) >= ROWS_PATH_BYTES)
+        return false;
+    strcpy(stpcpy(c->made[n], name), suffix);
+    add(&c->chosen, 0, c->made[n]);
+    return true;
+}
+
+static bool add_mark(struct export_columns *c, struct mark_column mark, const char *name,
+                     const char *suffix)
+{
+    const bool fits = add_made(c, name, suffix);
+
+    if (fits)
+        c->chosen.mark[c->chosen.n - 1] = mark;
+    return fits;
+}
+
+/* The members of the left side as text. JSON has a type's message, and CSV its fields. */
+static bool choose_left(struct export_columns *c, const sluice_v1_QueryRequest *r, bool is_json)
+{
+    const bool are_trades = marks_are_of_trades(r);
+    const struct schema *s = !are_trades && r->types[0] < SETTINGS_TYPES
+                                 ? event_reading_schemas(&c->reading)->of[r->types[0]]
+                                 : NULL;
+    char path[SCHEMA_PATH_BYTES];
+    bool fits = true;
+
+    for (unsigned i = 0; i < event_members(); i++) {
+        const char *name = event_member_name(i);
+
+        if (event_member_is_of_type(i, are_trades ? "trade" : "custom") &&
+            strcmp(name, "rawBase64") != 0 && (s == NULL || strncmp(name, "body", 4) != 0))
+            add(&c->chosen, i, name);
+    }
+    for (unsigned i = 0; fits && s != NULL && i < (is_json ? 1 : s->field->children); i++) {
+        const struct schema_field *f = is_json ? s->field : s->field->child[i];
+
+        if ((fits = add_made(c, schema_path(path, f), "")))
+            c->chosen.field[c->chosen.n - 1] = f;
+    }
+    return fits;
+}
+
+static int choose_usual_with_marks(struct export_columns *c, const sluice_v1_QueryRequest *r,
+                                   const struct export_options *o, char error[EXPORT_ERROR_BYTES])
+{
+    const bool is_text = o->format == EXPORT_TEXT;
+    const enum mark_value last = o->format == EXPORT_PARQUET ? MARK_TIME_NS : MARK_TIME;
+    bool fits = true;
+
+    if (!is_text)
+        choose_usual(&c->chosen, r, o->format);
+    else if (r->has_times)
+        list_times_table(&c->chosen, true);
+    else
+        fits = choose_left(c, r, o->text == ROWS_JSON);
+    for (uint8_t i = 0; i < c->offsets.n; i++)
+        for (enum mark_value value = MARK_BID_PRICE; value <= last; value++)
+            fits &= add_mark(c, (struct mark_column){ value, i }, export_marks_name(value, is_text),
+                             c->offsets.suffix[i]);
+    return fits ? 0
+                : REFUSE(error,
+                         "the answer would have more than %u columns: choose some with `columns`, "
+                         "like time,symbol,mid",
+                         ROWS_COLUMNS_MAX);
 }
 
 /* --- by name ---------------------------------------------------------------------------------- */
@@ -192,9 +282,39 @@ static int refuse_unknown(const char *name, const char *like, const sluice_v1_Qu
     return REFUSE(error, "there is no column '%s'; did you mean '%s'?", name, like);
 }
 
-static int choose(struct rows_columns *chosen, const char *name, sluice_v1_QueryRequest *r,
+/* Adds the column of a mark, or one for each offset if the name has no suffix. Returns 1 if the
+ * name is none of these. */
+static int choose_marks(struct export_columns *c, const char *name, bool is_text,
+                        char error[EXPORT_ERROR_BYTES])
+{
+    char a[ROWS_NAME_BYTES], b[ROWS_NAME_BYTES], whole[ROWS_NAME_BYTES];
+    const char *wanted = plain_name(a, name);
+    const unsigned before = c->chosen.n;
+
+    for (enum mark_value value = MARK_BID_PRICE; value <= MARK_TIME_NS - is_text; value++) {
+        const char *bare = export_marks_name(value, false);
+
+        for (uint8_t i = 0; i < c->offsets.n; i++) {
+            const bool is_bare = strcmp(wanted, plain_name(b, bare)) == 0;
+
+            snprintf(whole, sizeof whole, "%s%s", bare, c->offsets.suffix[i]);
+            if (!is_bare && strcmp(wanted, plain_name(b, whole)) != 0)
+                continue;
+            for (unsigned k = 0; k < before; k++)
+                if (c->chosen.mark[k].value == value && c->chosen.mark[k].offset == i)
+                    return REFUSE(error, "the column '%s' is named twice", whole);
+            if (!add_mark(c, (struct mark_column){ value, i }, name,
+                          is_bare ? c->offsets.suffix[i] : ""))
+                return REFUSE(error, "at most %u columns can be named", ROWS_COLUMNS_MAX);
+        }
+    }
+    return c->chosen.n == before;
+}
+
+static int choose(struct export_columns *c, const char *name, sluice_v1_QueryRequest *r,
                   bool is_text, char error[EXPORT_ERROR_BYTES])
 {
+    struct rows_columns *chosen = &c->chosen;
     const struct schema_field *f = NULL;
     struct rows_columns all;
     uint32_t distance;
@@ -206,16 +326,25 @@ static int choose(struct rows_columns *chosen, const char *name, sluice_v1_Query
         return REFUSE(error, "columns are names with commas between them, like time,symbol,price");
     if (chosen->n == ROWS_COLUMNS_MAX)
         return REFUSE(error, "at most %u columns can be named", ROWS_COLUMNS_MAX);
+    const int of_marks = choose_marks(c, name, is_text, error);
+
+    if (of_marks <= 0)
+        return of_marks;
     r->bar_vwap |= r->what == sluice_v1_QueryRequest_What_BARS && strcasecmp(name, "vwap") == 0;
     list_all(&all, r, is_text);
     i = nearest(&all, name, &distance);
-    if (distance > 0 && are_events(r))
+    if (distance > 0 && are_events(r) && !r->has_times)
         e = schemas_find(event_reading_schemas(chosen->reading), name, strlen(name),
                          SCHEMAS_LOOSELY, &f, error);
+    if (distance > 0 && e == -ENOENT && c->offsets.n > 0 && (distance > 2 || r->has_times))
+        return REFUSE(error,
+                      "there is no column '%s'; those of the quotes are like mid%s and bid_price%s",
+                      name, c->offsets.suffix[0], c->offsets.suffix[0]);
     if (distance > 0 && e < 0)
         return e == -ENOENT ? refuse_unknown(name, all.name[i], r, is_text, error) : e;
     for (unsigned k = 0; k < chosen->n; k++)
-        if (chosen->field[k] == f && (f != NULL || chosen->at[k] == all.at[i]))
+        if (chosen->field[k] == f && chosen->mark[k].value == MARK_NONE &&
+            (f != NULL || chosen->at[k] == all.at[i]))
             return REFUSE(error, "the column '%s' is named twice", name);
     if (f != NULL)
         add_field(chosen, f, name);
@@ -250,9 +379,15 @@ int export_columns_find(struct export_columns *ret, const struct export_options 
 
     ret->reading = (struct event_reading){ 0 };
     ret->chosen = (struct rows_columns){ .reading = &ret->reading };
-    if (is_text && has_quotes(request) &&
+    ret->offsets.n = 0;
+    if (is_text && request->market == sluice_v1_QueryRequest_Market_WITH_QUOTE &&
         (options->text == ROWS_ENVELOPE || options->text == ROWS_ORIGINAL))
         return REFUSE(error, "trades with quotes have no other shape");
+    if (marks_are_wanted(request) && marks_read_offsets(&ret->offsets, request->offsets) < 0)
+        return REFUSE(error, "offsets takes " MARKS_OFFSETS);
+    ret->chosen.offsets = ret->offsets.n;
+    if (ret->offsets.n > 0 && options->columns == NULL && are_events(request))
+        return choose_usual_with_marks(ret, request, options, error);
     if (is_text && has_quotes(request) && options->columns == NULL) {
         list_trade_with_quote(&ret->chosen);
         return 0;
@@ -270,6 +405,6 @@ int export_columns_find(struct export_columns *ret, const struct export_options 
         return REFUSE(error, "the list of columns has at most %zu bytes", sizeof ret->names - 1);
     strcpy(ret->names, options->columns);
     while (e == 0 && rest != NULL)
-        e = choose(&ret->chosen, without_blanks(strsep(&rest, ",")), request, is_text, error);
+        e = choose(ret, without_blanks(strsep(&rest, ",")), request, is_text, error);
     return e ?: give_group_field(&ret->chosen, group);
 }
