@@ -8,12 +8,15 @@
   latest_as_of_ten_times_ratio       that with one; the same as of the history's middle. Both of 1,000 symbols, in packs
   book_first_ten_times_ratio         the same for /book, with ten times the changes since its snapshot
   book_first_ms, book_ms_p50, _max   /book at the end of a day of 864,000 changes of ten levels, then at random moments
+  book_hour_by_replay_ratio          ten levels for each second of an hour of 36,000 such changes, as Arrow, over /book
+                                     at the hour's end; neither finds a cached state
+  book_busy_hour_by_replay_ratio     the same for an hour of 1,000,000 changes of one level near the top
   with_quote_ms_p50                  a symbol's day of 200,000 trades and 2 million quotes, as Arrow
   with_quote_duckdb_by_sluice        DuckDB's ASOF JOIN of the same events in Parquet, by that time
 
 Each other figure comes twice: of segments with indexes, and with _packed of local packs. DuckDB is the one that
-`make test-ecosystem` has installed. The arguments choose among the parts latest, book, with_quote, latest_history
-and book_history. SLUICE_BENCH_PACK=0 skips the figures with _packed.
+`make test-ecosystem` has installed. The arguments choose among the parts latest, book, book_hour, book_busy_hour,
+with_quote, latest_history and book_history. SLUICE_BENCH_PACK=0 skips the figures with _packed.
 """
 import glob
 import os
@@ -25,6 +28,7 @@ import sys
 import time
 import urllib.request
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from itertools import islice
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e/rigs"))
@@ -65,15 +69,15 @@ def ticks(n: int, symbols: int, first: int = 0) -> Iterator[bytes]:
                     b"S%d" % random.randrange(symbols), (trades if is_trade else quotes)[i % 997])
 
 
-def changes(n: int) -> Iterator[bytes]:
+def changes(n: int, span_ns: int = DAY_NS, levels: int = 10, away_max: int = 1500) -> Iterator[bytes]:
     def level(side: int, away: int, size: int) -> bytes:
         return field(side, numbers(2 * (600000 + (away if side == 2 else -away)), size))
 
-    some = [b"".join(level(1 + i % 2, random.randrange(1, 1500), random.choice([0, random.randrange(10**5)]))
-                     for i in range(10)) for _ in range(5003)]
+    some = [b"".join(level(1 + (i + k) % 2, random.randrange(1, away_max), random.choice([0, random.randrange(10**5)]))
+                     for i in range(levels)) for k in range(5003)]
     snapshot = b"".join(level(side, away, 1) for side in (1, 2) for away in range(1, 1001))
     for i in range(n):
-        yield event(3, i, START_NS + i * DAY_NS // n, b"BTC",
+        yield event(3, i, START_NS + i * span_ns // n, b"BTC",
                     (some[i % 5003] if i else snapshot + number_field(7, 1)) + number_field(6, i + 1))
 
 
@@ -143,6 +147,19 @@ def book(node: Node, tier: str) -> None:
     figure("book_ms_max", tier, max(times))
 
 
+def book_hour(name: str, node: Node, tier: str) -> None:
+    """A further source that has no events gives each query its own key in the cache of states."""
+    start, end = (time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(START_NS // 10**9 + s)) for s in (0, 3600))
+    path = "book?symbol=BTC&depth=10&format=arrow&source=feed&source=none%d&"
+    times = [(get(node, path % (2 * i) + "at=" + end)[0],
+              get(node, path % (2 * i + 1) + "every=1s&from=%s&to=%s" % (start, end))[0]) for i in range(11)]
+    rows = get(node, "book?symbol=BTC&format=ndjson&every=1s&from=%s&to=%s" % (start, end))[1]
+    expect(rows.count(b'"doubtful":false') == 36000, "each second has ten levels")
+    replay, series = map(statistics.median, zip(*times))
+    print("# %s%s: %.1f ms over %.1f ms" % (name, tier, series, replay), file=sys.stderr)
+    print("bench %s_by_replay_ratio%s %.2f ratio" % (name, tier, series / replay), flush=True)
+
+
 def with_quote(node: Node, tier: str) -> None:
     ms = statistics.median(get(node, "events?symbol=S0&with-quote=true&format=arrow&columns=" + COLUMNS)[0]
                            for _ in range(5))
@@ -207,6 +224,8 @@ def history(names: list[str], costs: Callable[[int], list[float]], n: int) -> No
 
 
 PARTS = {"latest": (lambda: ticks(2_000_000, 10000), latest), "book": (lambda: changes(864_000), book),
+         "book_hour": (lambda: changes(36_000, DAY_NS // 24), partial(book_hour, "book_hour")),
+         "book_busy_hour": (lambda: changes(1_000_000, DAY_NS // 24, 1, 30), partial(book_hour, "book_busy_hour")),
          "with_quote": (lambda: ticks(2_200_000, 1), with_quote)}
 
 for part in sys.argv[1:] or [*PARTS, "latest_history", "book_history"]:

@@ -137,6 +137,7 @@ for kind in latest_first latest_as_of book_first; do target ${kind}_ten_times_ra
 for tier in "" _packed; do
   target latest_ms_p50$tier at-most 20
   target book_ms_max$tier at-most 50
+  for hour in hour busy_hour; do target book_${hour}_by_replay_ratio$tier at-most 1.5; done
   target with_quote_duckdb_by_sluice$tier at-least 1
 done
 for state in open archived; do target questions_generated_2000_files_${state}_http_mean_of_10 at-least 1.3; done

@@ -574,6 +574,30 @@ def several_books() -> None:
     assert client.book("BOOKS", source="a", venue="XA").to_pandas().price.tolist() == [1, 9]
 
 
+def books_over_time() -> None:
+    """Each row names its book and its doubt, and the best levels are quotes only on request."""
+    start, second = NOW - NOW % 10**9 - 10**10, 10**9
+    client.send([dict(time=start, venue="XA", is_snapshot=True, sequence=1, bids=[(2, 1, 7), (1, 3)], asks=[(9, 1)]),
+                 dict(time=start + 1000, venue="XB", is_snapshot=True, bids=[(Decimal("0.5"), 1)]),
+                 dict(time=start + second + 1000, venue="XA", sequence=3, bids=[(2, 0)])], source="a", symbol="SERIES")
+    wanted = [(0, "XA", 1, 2, 1, 7, 9, False), (0, "XA", 2, 1, 3, None, None, False),
+              (1000, "XB", 1, 0.5, 1, None, None, False), (second + 1000, "XA", 1, 1, 3, None, 9, True)]
+    for read in ENGINES + [sluice.Answer.to_arrow]:
+        with warnings.catch_warnings(record=True) as heard:
+            warnings.simplefilter("always")
+            rows = pl.DataFrame(read(client.books("SERIES", "change")))
+        assert rows.select(pl.col("time").dt.epoch("ns") - start, "venue", "level", "bid_price", "bid_size",
+                           "bid_orders", "ask_price", "doubtful").rows() == wanted
+        assert any(w.category is sluice.GapWarning for w in heard)
+    frame = client.books("SERIES", pd.Timedelta(seconds=1), start=start, end=start + 2 * second, depth=1).to_pandas()
+    assert frame[["venue", "bid_price"]].values.tolist() == [["XA", 2], ["XA", 2], ["XB", 0.5]]
+    with warnings.catch_warnings(record=True) as heard:
+        warnings.simplefilter("always")
+        assert len(client.latest("SERIES").to_arrow()) == 0
+    assert [w.category for w in heard] == [sluice.BookWarning] and "book_quotes=True" in str(heard[0].message)
+    assert client.latest("SERIES", end=start + 1, book_quotes=True).to_pandas().ask_price.tolist() == [9]
+
+
 def cut_answers():
     """An answer never looks complete, wherever it is cut."""
     client.send(trades(100_000), source="cut")

@@ -29,6 +29,7 @@ static void check_query(const sluice_v1_QueryRequest *q, enum http_format format
     assert(!bars || (bars_length_s(q) > 0 &&
                      bars_length_s(q) <= (q->bar_from_monday ? 52 * 7 * 86400 : 7 * 86400 - 1)));
     assert(q->to_ns == 0 || q->from_ns < q->to_ns);
+    assert(q->book_every_ms <= 365 * 86400000ull);
     assert(q->symbols_count <= 32 && q->sources_count <= 16 && q->types_count <= 32);
     for (pb_size_t i = 0; i < q->types_count; i++)
         assert(q->types[i] > 0 && q->types[i] < 128);

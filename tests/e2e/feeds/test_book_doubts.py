@@ -58,6 +58,12 @@ def is_doubtful(node: Node, source: str, *more: str) -> bool:
     return bool(done.returncode)
 
 
+def doubts_over_time(source: str) -> list[int]:
+    """The milliseconds from 10 to 44 at which the replay calls the book doubtful."""
+    url = f"http://{HTTP}/book?symbol=A&source={source}&every=1ms&depth=1&times=ms&from={NOON_MS}&to={NOON_MS + 45}"
+    return [row["time"] - NOON_MS for row in requests.get(url, timeout=WAIT_S).json()["levels"] if row["doubtful"]]
+
+
 def test_which_gaps_count(node: Node) -> None:
     """those of the book's stream or session between its snapshot and the asked time"""
     streams = {"own/A/books": True, "itch/DAY1": True, "iex/deep/sessions": True, "tops/tops-1": False,
@@ -74,6 +80,7 @@ def test_which_gaps_count(node: Node) -> None:
         wait_until(lambda: gaps(node, stream), "the gap opens")
         assert [is_doubtful(node, stream.split("/")[0], "--at", iso(NOON_MS + ms))
                 for ms in (19, 39, 40)] == [False, counts, False], stream
+        assert doubts_over_time(stream.split("/")[0]) == list(range(20, 40)) * counts, stream
     at = iso(NOON_MS + 25)
     assert [is_doubtful(node, "own", "--at", iso(NOON_MS + ms), "--dir", node.data) for ms in (25, 40)] == [True, False]
     assert "doubtful" in requests.get(f"http://{HTTP}/book?symbol=A&source=own&at={at}", timeout=WAIT_S).text
@@ -96,7 +103,9 @@ def test_accepted_gap(node: Node) -> None:
     assert is_doubtful(node, "quiet")
     send(node, "quiet", 25, sequence=2)
     assert is_doubtful(node, "quiet") and not is_doubtful(node, "quiet", "--at", iso(NOON_MS + 24))
+    assert doubts_over_time("quiet") == list(range(25, 45))
     send(node, "quiet", 40, sequence=3)
+    assert doubts_over_time("quiet") == []
     assert not is_doubtful(node, "quiet")
     commit(node, part("quiet/A/trades", 1, 1200), source="quiet")
 

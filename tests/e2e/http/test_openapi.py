@@ -69,6 +69,8 @@ def test_every_field_of_an_event():
                "/book?symbol=AAPL")
     seen = {field for target in targets for event in ask(target).json()["events"] for field in event}
     expect_equal(seen, {*SCHEMAS["Event"]["properties"], "news"}, "fields")
+    expect_equal([*ask("/book?symbol=AAPL&every=change").json()["levels"][0]],
+                 [*SCHEMAS["Books"]["properties"]["levels"]["items"]["properties"]], "columns of books over time")
     columns = ask("/events?format=csv").text.splitlines()[0].split(",")
     expect_equal(set(columns) - seen, {"verbatim", "news.title"}, "columns of CSV that are no described fields")
     for query in "type=trade&conditions=none", "type=trade&conditions=none&vwap=true", "type=quote", "type=bar":

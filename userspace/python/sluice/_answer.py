@@ -25,6 +25,10 @@ DATE_DOUBTS = {
     "ambiguous-date": "a daily bar was chosen by its timestamp, which may be the next day's midnight further east",
     "unread-date": "archived bars of the hours before a date were not read, and may include daily bars",
 }
+OTHER_QUOTES = {
+    "only-books": "a symbol has order books but no quotes: book_quotes=True takes the best levels of books as quotes",
+    "only-quotes": "a symbol has quotes but no order book, so it gets no quotes with book_quotes=True",
+}
 BAR_WARNINGS = {
     "stored-bars-left-out": "stored bars were left out, because bars of this length cannot be made of them; ask for a "
                             "multiple of their length, or give type='trade'",
@@ -74,7 +78,9 @@ class Answer:
     def __init__(self, cluster: Cluster, path: str, parameters: list[tuple[str, str]], progress: bool | None,
                  times: str | None = None, body: bytes = b"") -> None:
         self._times = times
-        self._cluster, self._progress, self._is_book = cluster, progress, path == "/book"
+        self._cluster, self._progress = cluster, progress
+        self._is_book = path == "/book" and "every" not in dict(parameters)
+        self._has_books = path == "/book" and not self._is_book
         self._chooses_decimals = "decimals" not in dict(parameters)
         given = dict(parameters)
         self._warns_of_lag = not given.keys() & {"barrier", "max-lag-s"}
@@ -155,7 +161,7 @@ class Answer:
         import pyarrow
 
         from . import _tables
-        rows = 0
+        rows, warns_of_doubt = 0, self._has_books
         with Progress("read", self._progress) as progress, self._ask(progress) as response:
             if gaps := response.getheader("Sluice-Gaps"):
                 warnings.warn(f"feeds have {gaps} gaps in this time: `sluice gaps` lists them", GapWarning, 4)
@@ -177,6 +183,8 @@ class Answer:
                 if code == "other-books":
                     warnings.warn("other sources or venues have books of this symbol, too, and this is the one that "
                                   "changed last: choose with source= and venue=", BookWarning, 4)
+                if code in OTHER_QUOTES:
+                    warnings.warn(OTHER_QUOTES[code], BookWarning, 4)
                 if code in BAR_WARNINGS:
                     warnings.warn(BAR_WARNINGS[code], BarWarning, 4)
             lag = response.getheader("Sluice-Lag-Ms", "0")
@@ -191,6 +199,9 @@ class Answer:
                 for batch, notes in itertools.chain([first], batches):
                     if notes and b"sluice.misfits" in notes:  # only the last batch has notes
                         warnings.warn(MISFITS, MisfitWarning, 4)
+                    if warns_of_doubt and _tables.has_doubt(batch):
+                        warnings.warn("some books are doubtful: see the column doubtful", GapWarning, 4)
+                        warns_of_doubt = False
                     rows += len(batch)
                     progress.update(rows)
                     batch = _tables.ladder(batch) if self._is_book else batch

@@ -320,6 +320,14 @@ class Client:
         """
         return self._ask("/book", options, symbol=symbol, at=at, depth=depth)
 
+    def books(self, symbol: str, every: str | timedelta = "1s", *, start: Time = None, end: Time = None,
+              depth: int | None = None, **options: object) -> Answer:
+        """A symbol's order books over time: at an interval, or with `every="change"` as their best levels change.
+
+        Each row has one level's bid and ask, the book's `source` and `venue`, and whether the book is `doubtful`.
+        """
+        return self._ask("/book", options, symbol=symbol, every=every, start=start, end=end, depth=depth)
+
     def _ask(self, path: str, options: Mapping[str, object], body: bytes = b"", **named: object) -> Answer:
         given: dict[str, Any] = {**options, **named}
         if given.get("format") is not None:

@@ -125,7 +125,8 @@ class BarWarning(UserWarning):
 
 
 class BookWarning(UserWarning):
-    """A symbol has books of several sources or venues, and the query has not chosen one."""
+    """A symbol has books of several sources or venues, and the query has not chosen one. Or it has only books where
+    the query takes quotes, or the reverse."""
 
 
 class CutWarning(UserWarning):

@@ -180,6 +180,10 @@ def for_stream(batch: Any) -> Any:
     return pa.record_batch(columns, batch.schema.names)
 
 
+def has_doubt(batch: Any) -> bool:
+    return "doubtful" in batch.schema.names and batch.column("doubtful").true_count > 0
+
+
 def ladder(batch: Any) -> Any:
     """The bids of a book and then its asks, each from the best level on."""
     rows = []

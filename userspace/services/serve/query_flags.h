@@ -32,8 +32,8 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
     ROW(ANY_QUERY | GAPS, "source", "SOURCE", FLAG_CALL_ALL(TAKE(source)), "from this source") \
     ROW(NOT_BOOK | GAPS, "type", "TYPE", FLAG_CALL_ALL(TAKE(type)), \
         "of this type: trade, quote, orderbook, bar, or a name or number of your own") \
-    ROW(NOT_BOOK | SUBSCRIBE | GAPS, "from", "TIME", FLAG_TEXT(from), "at this time or later") \
-    ROW(NOT_BOOK | SUBSCRIBE | GAPS, "to", "TIME", FLAG_TEXT(to), "before this time") \
+    ROW(ANY_QUERY | SUBSCRIBE | GAPS, "from", "TIME", FLAG_TEXT(from), "at this time or later") \
+    ROW(ANY_QUERY | SUBSCRIBE | GAPS, "to", "TIME", FLAG_TEXT(to), "before this time") \
     ROW(ANY_QUERY | SUBSCRIBE | GAPS, "time-zone", "ZONE", FLAG_TEXT(zone), \
         "the zone of times that have none, and of the days of bars: a name,\n" \
         "an offset like +03:00, or `local` for this machine's (default: the\n" \
@@ -82,6 +82,9 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
         FLAG_CHOICE(request.quote_ties, "own|none|all", .min = 1), \
         "with --with-quote: which quotes with the trade's timestamp count: own\n" \
         "(default: only that of the trade's own record), none or all") \
+    ROW(NOT_BOOK, "book-quotes", NULL, FLAG_BOOL(request.book_quotes), \
+        "take the best levels of order books as the quotes of --with-quote,\n" \
+        "--latest and bars") \
     ROW(NO_ROUTE, "format", "FORMAT", FLAG_CHOICE(format, "table|json|csv|chart|parquet|arrow"), \
         "table, json, csv, parquet or arrow; for bars also chart;\n" \
         "--json is --format json") \

@@ -86,6 +86,10 @@ static bool reads_other_type(const sluice_v1_QueryRequest *q, const char *name)
 /* Bars and the state of a market read certain types, also if the query names none. */
 static bool reads_type(const sluice_v1_QueryRequest *q, uint32_t type)
 {
+    if (q->market == sluice_v1_QueryRequest_Market_BOOK_OVER_TIME)
+        return type == TYPE(ORDERBOOK);
+    if (q->book_quotes && (type == TYPE(ORDERBOOK) || type == TYPE(QUOTE)))
+        return type == TYPE(ORDERBOOK);
     const bool is_tick = type == TYPE(TRADE) || type == TYPE(QUOTE);
 
     if (q->market == sluice_v1_QueryRequest_Market_WITH_QUOTE &&

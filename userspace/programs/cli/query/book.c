@@ -1,5 +1,6 @@
 /*
- * book.c - `sluice book`: the order book of a symbol at a moment, as a ladder or as an event.
+ * book.c - `sluice book`: the order book of a symbol at a moment, as a ladder or as an event,
+ * or over time.
  */
 #include <errno.h>
 #include <pb_decode.h>
@@ -21,12 +22,14 @@ static const char about[] =
     "sluice book SYMBOL [options]\n"
     "\n"
     "Rebuilds the order book of a symbol from its last snapshot and the changes since then. It\n"
-    "exits with 1 if the book is doubtful, as after a gap in `sequence`.\n";
+    "exits with 1 if the book is doubtful, as after a gap in `sequence`. With --every, it gives\n"
+    "the book over time, with a row for each level.\n";
 
 static const char examples[] =
     "Examples:\n"
     "  sluice book AAPL\n"
     "  sluice book BTCUSDT --at \"2026-12-21 10:00\" --depth 50 --json\n"
+    "  sluice book AAPL --every 1s --from 10:00 --to 11:00 --depth 5 --format csv\n"
     "\n"
     "Exit codes: 0 ok, 1 the book is doubtful, or there is none, 2 usage, 3 cannot reach the\n"
     "daemon, 4 refused.\n";
@@ -41,20 +44,28 @@ struct book_options {
 static const struct flag flags[] = {
     { .help = "Options:" },
     { "at", "TIME", FLAG_TEXT(at), "include events up to and including this time (default: all)" },
+    { "every", "STEP", FLAG_CALL(query.request, market_take_book_every, .takes = MARKET_BOOK_EVERY),
+      "the book at an interval like 1s, or at each `change` of its best levels" },
+    { "from", "TIME", FLAG_TEXT(query.from), "with --every: at this time or later" },
+    { "to", "TIME", FLAG_TEXT(query.to), "with --every: before this time" },
     { "time-zone", "ZONE", FLAG_TEXT(query.zone), TIMES_ZONE_HELP },
     { "source", "SOURCE", FLAG_CALL(query, query_take_source),
       "the book of this source; if repeated, the sources feed one book" },
     { "venue", "VENUE", FLAG_TEXT(venue), "the book of this venue" },
     { "depth", "N", FLAG_NUMBER(query.request.book_depth, 1, EVENT_LEVELS_MAX),
-      "at most N levels a side (default: 10 in a table, else 1000)" },
+      "at most N levels a side (default: 10 in a table or with --every,\nelse 1000)" },
     { "as-of", "POINT", FLAG_TEXT(query.as_of),
       "answer as if the log ended at this time, index or event id" },
     { "format", "FORMAT", FLAG_CHOICE(query.format, "table|json|csv|chart|parquet|arrow"),
-      "table, or json, csv, parquet or arrow for one snapshot event;\n--json is --format json" },
+      "table, json, csv, parquet or arrow; the last four give a single book as\n"
+      "one snapshot event; --json is --format json" },
+    { "columns", "NAMES", FLAG_TEXT(query.columns), "only these columns, like time,bid_price" },
+    { "decimals", "N", FLAG_NUMBER(query.decimals, 0, 18),
+      "in Parquet and Arrow, round prices and sizes to N decimals" },
     { "times", "FORM", FLAG_CHOICE(query.times, "rfc3339|ms", .min = TIME_FORM_RFC3339),
       "write all times as rfc3339, or as ms: milliseconds since 1970" },
     { "timeout", "S", FLAG_NUMBER(query.timeout_s, 1, 86400, .unit = "seconds"),
-      "end after S seconds (default: 60)" },
+      "end after S seconds (default: 60; a day for exports with --every)" },
     { "allow-stale", NULL, FLAG_BOOL(query.request.allows_stale), QUERY_STALE_HELP },
     { "dir", "DIR", FLAG_TEXT(query.dir),
       "read a data directory, a backup or a bucket, without a node" },
@@ -142,8 +153,11 @@ static int read_options(struct book_options *o)
 {
     const struct command_words *w = &o->query.common.words;
     sluice_v1_QueryRequest *r = &o->query.request;
+    const bool is_over_time = command_line_given(w, "every");
     int rc;
 
+    if (is_over_time ? o->at != NULL : o->query.from != NULL || o->query.to != NULL)
+        return cli_usage("give --at for one book, or --every with --from and --to");
     if (o->query.format == QUERY_CHART)
         return cli_usage("a book has no chart");
     if (w->args != 1)
@@ -151,7 +165,14 @@ static int read_options(struct book_options *o)
     if (o->venue != NULL && strlen(o->venue) >= sizeof r->book_venue)
         return cli_usage("a venue has at most %zu bytes", sizeof r->book_venue - 1);
     strcpy(r->book_venue, o->venue != NULL ? o->venue : "");
-    r->market = sluice_v1_QueryRequest_Market_BOOK;
+    if (!is_over_time) {
+        r->market = sluice_v1_QueryRequest_Market_BOOK;
+        o->query.event = on_book;
+    } else if (!command_line_given(w, "timeout") &&
+               (o->query.format != QUERY_TABLE || o->query.common.json)) {
+        o->query.timeout_s = 86400;
+    }
+    o->query.has_decimals = command_line_given(w, "decimals");
     r->timeout_ms = o->query.timeout_s * 1000;
     rc = query_take_symbol(&o->query, "symbol", w->arg[0]);
     rc = rc ?: query_options_end(&o->query) ?: query_print_open(&o->query);
@@ -181,14 +202,14 @@ static int tell_doubts(const sluice_v1_Event *book)
 
 int book_main(int argc, char **argv)
 {
-    static struct book_options o = { .query = { .timeout_s = 60, .event = on_book, .arg = &o } };
+    static struct book_options o = { .query = { .timeout_s = 60, .arg = &o } };
     int rc = cli_parse(&command, argc, argv, &o, &o.query.common);
 
     if (rc >= 0 || (rc = read_options(&o)) != CLI_OK)
         return rc;
     o.book = cli_alloc(sizeof *o.book);
     rc = o.query.dir != NULL ? query_local(&o.query) : query_node(&o.query);
-    rc = rc == CLI_OK ? tell_doubts(o.book) : rc;
+    rc = rc == CLI_OK && o.query.event != NULL ? tell_doubts(o.book) : rc;
     export_close(o.query.export);
     free(o.book);
     return rc;

@@ -74,6 +74,27 @@ static void warn_of_misfits(void)
           stderr);
 }
 
+static void warn_of_other_quotes(const sluice_v1_QueryRequest *r)
+{
+    cli_error(CLI_OK, r->book_quotes ? "warning: a symbol has quotes but no order book, so it gets "
+                                       "no quotes with --book-quotes"
+                                     : "warning: a symbol has order books but no quotes; "
+                                       "--book-quotes takes the best levels of books as quotes");
+}
+
+/* Books over time end like a single book. */
+static int tell_of_books(const struct query_options *o, const sluice_v1_QueryEnd *end)
+{
+    if (o->request.market == sluice_v1_QueryRequest_Market_BOOK_OVER_TIME && end->events == 0)
+        return cli_error(CLI_NEGATIVE, "there is no order book of this symbol in that time");
+    if (end->doubtful_books == 0)
+        return CLI_OK;
+    return cli_error(CLI_NEGATIVE,
+                     "%" PRIu64 " of %" PRIu64
+                     " books are doubtful; for the reason, ask for one of them with --at",
+                     end->doubtful_books, end->events);
+}
+
 int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end, bool is_written)
 {
     const uint64_t rounded =
@@ -95,8 +116,9 @@ int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end, bo
                 "sluice: events with a rounded price or size: %" PRIu64
                 " (--decimals 18 keeps all digits)\n",
                 rounded);
-    if (rc == CLI_OK && end->events == 0 && o->event == NULL && o->format == QUERY_TABLE &&
-        o->request.what != sluice_v1_QueryRequest_What_COUNT && isatty(STDOUT_FILENO))
+    if (rc == CLI_OK && end->events == 0 && o->event == NULL && o->export == NULL &&
+        o->format == QUERY_TABLE && o->request.what != sluice_v1_QueryRequest_What_COUNT &&
+        isatty(STDOUT_FILENO))
         fputs("there are no such events\n", stderr); /* for people; programs see that */
     if (end->events == 0 && o->request.as_of_ns != 0 && !end->late && !end->full &&
         o->request.market != sluice_v1_QueryRequest_Market_LATEST)
@@ -120,11 +142,13 @@ int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end, bo
                 " gap%s (see sluice gaps)\n",
                 end->gaps, end->gaps > 1 ? "s" : "");
     warn_of_withdrawn(end);
+    if (end->has_other_quotes)
+        warn_of_other_quotes(&o->request);
     if (end->is_stale)
         fputs("sluice: events may be missing: the range reaches beyond what this node knows\n",
               stderr);
     if (rc != CLI_OK || (!end->late && !end->full))
-        return rc;
+        return rc ?: tell_of_books(o, end);
     return cli_error(CLI_NEGATIVE, "ended by --%s after a look at %" PRIu64 " events; %s",
                      end->late ? "timeout" : "scan-max", end->scanned,
                      o->format != QUERY_PARQUET && market_can_continue(&o->request)

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cli/common/incomplete.h"
 #include "cli/common/type_names.h"
@@ -57,11 +58,16 @@ static int on_bar(void *arg, const struct bar_out *bar, uint32_t n)
     return e;
 }
 
+static int on_book(void *arg, const struct book_out *book)
+{
+    return query_print_book(before_row(arg), book);
+}
+
 static int print_answer(const struct query_options *o, struct answer_from from,
                         struct query_result *ret, char error[ANSWER_ERROR_BYTES])
 {
     struct printing p = { .options = o };
-    struct answer_sink sink = { &p, on_event, on_count, .bar = on_bar };
+    struct answer_sink sink = { &p, on_event, on_count, .bar = on_bar, .book = on_book };
     int e;
 
     if (o->export != NULL && o->event == NULL) {
@@ -80,11 +86,15 @@ static uint32_t count_gaps(void *gaps, const struct gaps_question *q)
     return gaps_count(gaps, q);
 }
 
+static bool reads_books(const struct query_options *o)
+{
+    return market_gives_books(&o->request) || o->request.book_quotes;
+}
+
 static struct cluster_gaps *read_gaps(const struct query_options *o, const char *log)
 {
     struct cluster_gaps *g = cli_alloc(sizeof *g);
-    const int e =
-        state_dir_gaps(log, o->last, o->request.market == sluice_v1_QueryRequest_Market_BOOK, g);
+    const int e = state_dir_gaps(log, o->last, reads_books(o), g);
 
     if (e < 0 && g->runs > 0)
         fprintf(stderr, "sluice: not all gaps are known: %s\n", tiers_strerror(e));
@@ -156,6 +166,8 @@ static sluice_v1_QueryEnd end_of(const struct query_result *result)
                                  .withdrawn = result->withdrawn,
                                  .withdrawal = result->withdrawal,
                                  .has_misfits = result->has_misfits,
+                                 .doubtful_books = result->doubtful_books,
+                                 .has_other_quotes = result->has_other_quotes,
                                  .gaps = result->gaps };
 }
 
@@ -198,15 +210,15 @@ int query_local(struct query_options *o)
         (struct bars_setting){ read_bars_settings, &(struct log_end){ log, from.last },
                                state_dir_is_backup(log) };
     parts_begin(from.parts, expiry.first);
-    if (o->request.market == sluice_v1_QueryRequest_Market_BOOK)
+    if (reads_books(o))
         from.gaps = (struct query_gaps){ count_gaps, read_gaps(o, log) };
     e = print_answer(o, from, &result, error);
     query_take_range(&o->request, &result);
-    if (e >= 0 && from.gaps.arg == NULL) {
+    if (e >= 0 && o->request.market != sluice_v1_QueryRequest_Market_BOOK) {
         const struct gaps_question question = gaps_question_of(&o->request, &o->watch);
 
-        from.gaps.arg = read_gaps(o, log);
-        result.gaps = gaps_count(from.gaps.arg, &question);
+        from.gaps.arg = from.gaps.arg ?: read_gaps(o, log);
+        result.gaps = MAX(result.gaps, gaps_count(from.gaps.arg, &question));
     }
     if (e >= 0)
         warn_of_doubt(o, &from);

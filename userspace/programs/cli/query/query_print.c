@@ -42,6 +42,13 @@ int query_print_piece(const void *data, size_t bytes)
     return 0;
 }
 
+/* The export writes the table of books over time, too. */
+static bool is_aligned(const struct query_options *o)
+{
+    return o->format == QUERY_TABLE &&
+           o->request.market == sluice_v1_QueryRequest_Market_BOOK_OVER_TIME;
+}
+
 static enum rows_format rows(enum query_format format)
 {
     return format == QUERY_CSV            ? ROWS_CSV
@@ -57,7 +64,8 @@ static struct export_options options_of(const struct query_options *o)
         .format = o->format == QUERY_PARQUET ? EXPORT_PARQUET
                   : o->format == QUERY_ARROW ? EXPORT_ARROW
                                              : EXPORT_TEXT,
-        .text = rows(o->format),
+        .text = is_aligned(o) ? ROWS_CSV : rows(o->format),
+        .is_aligned = is_aligned(o),
         .columns = o->columns,
         .has_decimals = o->has_decimals,
         .decimals = o->decimals,
@@ -78,7 +86,7 @@ int query_print_open(struct query_options *o)
     const struct export_options options = options_of(o);
     char error[EXPORT_ERROR_BYTES];
 
-    if (o->format == QUERY_TABLE || o->format == QUERY_CHART)
+    if ((o->format == QUERY_TABLE && !is_aligned(o)) || o->format == QUERY_CHART)
         return options.has_decimals ? cli_usage("--decimals is for --format parquet or arrow")
                : o->columns != NULL
                    ? cli_usage("--columns is for --format json, csv, parquet or arrow")
@@ -130,6 +138,11 @@ int query_print_event(const struct query_options *o, const struct event_out *eve
 int query_print_vectors(const struct query_options *o, const struct event_vectors *events)
 {
     return print_written(export_vectors(o->export, events));
+}
+
+int query_print_book(const struct query_options *o, const struct book_out *book)
+{
+    return print_written(export_book(o->export, book));
 }
 
 int query_print_count(const struct query_options *o, const sluice_v1_QueryCount *count,

@@ -42,6 +42,7 @@ int query_print_event(const struct query_options *o, const struct event_out *eve
                       const char *(*type_name)(unsigned type));
 /* Only if export_takes_vectors(). */
 int query_print_vectors(const struct query_options *o, const struct event_vectors *events);
+int query_print_book(const struct query_options *o, const struct book_out *book);
 int query_print_count(const struct query_options *o, const sluice_v1_QueryCount *count,
                       const char *(*type_name)(unsigned type));
 int query_print_bar(const struct query_options *o, const struct bar_out *bar);

@@ -242,8 +242,7 @@ static int take_overlaps(struct asking *a, char error[ANSWER_ERROR_BYTES])
     unsigned texts = 0;
 
     if (r->as_sent || r->log_order || r->withdrawal != 0 || q->sources > 0 || r->has_times ||
-        r->market == sluice_v1_QueryRequest_Market_LATEST ||
-        r->market == sluice_v1_QueryRequest_Market_BOOK ||
+        r->market == sluice_v1_QueryRequest_Market_LATEST || market_gives_books(r) ||
         (q->types > 0 && memchr(q->type, sluice_v1_EventType_TRADE, q->types) == NULL) ||
         (p != NULL && (!pattern_may_match_type(p, "trade") ||
                        pattern_texts_of(p, "source", is_first_text, &texts))))
@@ -419,8 +418,10 @@ static int give_counts(struct asking *a, char error[ANSWER_ERROR_BYTES])
 
 static int give_bars(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
-    const struct bars_wanted wanted = { a->request,   a->from->calendars,    a->sink->bar,
-                                        a->sink->arg, a->from->bars_setting, a->from->bars };
+    const struct bars_wanted wanted = {
+        a->request,    a->from->calendars,     a->sink->bar, a->sink->arg, a->from->bars_setting,
+        a->from->bars, market_read_book_quotes
+    };
 
     static_assert(ANSWER_ERROR_BYTES >= BARS_ERROR_BYTES, "the sentence fits");
     return bars_answer(a->from->parts, &a->query, &wanted, a->result, error);
@@ -476,6 +477,11 @@ static int give_events(struct asking *a, char error[ANSWER_ERROR_BYTES])
     struct query_reader to = reader_of(a);
     int e;
 
+    if (r->market == sluice_v1_QueryRequest_Market_BOOK_OVER_TIME)
+        return a->sink->book == NULL
+                   ? refuse(error, -EINVAL, "books over time need an output")
+                   : market_give_books(a->from->market ?: &a->market, a->from->parts, &a->query, r,
+                                       a->sink->book, a->sink->arg, a->result);
     if (r->market != sluice_v1_QueryRequest_Market_NO_MARKET)
         return check_overlaps(a)
                    ?: market_give(a->from->market ?: &a->market, a->from->parts, &a->query, r, &to,
@@ -508,12 +514,25 @@ static int give(struct asking *a, char error[ANSWER_ERROR_BYTES])
     }
 }
 
+/* Is it a join or a query for bars of quotes? The latest events check their quotes themselves. */
+static bool needs_quotes(const sluice_v1_QueryRequest *r)
+{
+    if (r->what == sluice_v1_QueryRequest_What_BARS)
+        return r->bar_price != sluice_v1_QueryRequest_Price_TRADED;
+    return r->market == sluice_v1_QueryRequest_Market_WITH_QUOTE;
+}
+
 /* Answers, and then counts what withdrawals have taken from the range that the answer has used. */
 static int give_and_count(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
     struct query asked = a->query;
-    const int e = give(a, error);
+    bool has_other_quotes = false;
+    int e = a->from->counts_withdrawn && needs_quotes(a->request)
+                ? market_check_quotes(a->from->parts, &asked, a->request, false, &has_other_quotes)
+                : 0;
 
+    e = e ?: give(a, error);
+    a->result->has_other_quotes |= has_other_quotes;
     asked.group_field = NULL;
     if (a->result->bars_to_ns != 0) {
         asked.from_ns = a->result->bars_from_ns;

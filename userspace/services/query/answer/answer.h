@@ -18,6 +18,8 @@
 #define ANSWER_ONLY_EVENTS                                                                         \
     "the events of a withdrawal can only be listed, without counts, bars or quotes"
 
+struct book_out;
+
 /* The receiver of the answer. Each function returns 0, 1 to end the query, or a negative errno. */
 struct answer_sink {
     void *arg;
@@ -30,6 +32,7 @@ struct answer_sink {
     uint32_t fields;
     /* May get some of the events in place of event(), in their order. It may be NULL. */
     int (*vectors)(void *arg, const struct event_vectors *events);
+    int (*book)(void *arg, const struct book_out *book); /* for books over time; may be NULL */
 };
 
 struct dates;
@@ -54,7 +57,7 @@ struct answer_from {
     struct standing *standing;          /* the same */
     struct overlaps **overlaps;         /* the same */
     struct scans **scans;               /* the same */
-    bool counts_withdrawn;              /* for query_result.withdrawn */
+    bool counts_withdrawn;              /* for query_result.withdrawn and has_other_quotes */
     struct unreplaced_periods *periods; /* gets the times of those events; may be NULL */
     const struct watch_list *watch;     /* beside the request; may be NULL */
     const struct buffer *times;         /* the same */

@@ -170,7 +170,9 @@ static void account(struct live_query *q, const struct query_result *done, uint6
     q->end.events += done->events;
     q->end.scanned += done->events_read;
     q->end.expired += done->expired;
-    q->end.gaps += done->gaps;
+    q->end.gaps = MAX(q->end.gaps, done->gaps);
+    q->end.doubtful_books += done->doubtful_books;
+    q->end.has_other_quotes |= done->has_other_quotes;
     q->end.withdrawn += done->withdrawn;
     q->end.has_misfits |= done->has_misfits;
     q->end.withdrawal = done->withdrawal ?: q->end.withdrawal;
@@ -414,7 +416,9 @@ uint32_t live_query_gaps(const struct live_query *q)
     if (q->is_get || q->gaps.count == NULL ||
         q->request.market == sluice_v1_QueryRequest_Market_BOOK)
         return q->end.gaps;
-    return q->gaps.count(q->gaps.arg, &question);
+    const uint32_t gaps = q->gaps.count(q->gaps.arg, &question);
+
+    return MAX(gaps, q->end.gaps); /* books also need the time since their snapshots */
 }
 
 void live_query_fini(struct live_query *q)

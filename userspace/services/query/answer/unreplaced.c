@@ -16,6 +16,7 @@
 #include "event/marks.h"
 #include "proto/event.pb.h"
 #include "query/bars/amendments.h"
+#include "query/market/market.h"
 #include "query/engine/symbols.h"
 #include "query/index/format/fields.h"
 
@@ -397,9 +398,11 @@ static void take_types(struct query *q, const sluice_v1_QueryRequest *r)
     const bool is_bars = r->what >= sluice_v1_QueryRequest_What_BARS;
     const bool is_market = r->market != sluice_v1_QueryRequest_Market_NO_MARKET;
 
-    if (r->market == sluice_v1_QueryRequest_Market_BOOK) {
+    if (r->book_quotes) {
+        q->type[0] = q->types > 0 && q->type[0] != sluice_v1_EventType_QUOTE
+                         ? q->type[0]
+                         : sluice_v1_EventType_TRADE;
         q->types = 1;
-        q->type[0] = sluice_v1_EventType_ORDERBOOK;
     } else if (is_bars && r->bar_price != sluice_v1_QueryRequest_Price_TRADED) {
         q->types = 1;
         q->type[0] = sluice_v1_EventType_QUOTE;
@@ -516,8 +519,10 @@ static void add_period(struct unreplaced_periods *all, const struct check *c)
     all->at[all->n++] = p;
 }
 
-void unreplaced_count(struct parts *p, const struct query *q, const sluice_v1_QueryRequest *request,
-                      struct query_result *result, struct unreplaced_periods *periods)
+/* Counts among the events of the query's types. */
+static void count_types(struct parts *p, const struct query *q,
+                        const sluice_v1_QueryRequest *request, struct query_result *result,
+                        struct unreplaced_periods *periods)
 {
     const struct withdrawn *list = query_withdrawn(q);
     const struct tiers_hole *hole = NULL;
@@ -527,8 +532,6 @@ void unreplaced_count(struct parts *p, const struct query *q, const sluice_v1_Qu
     asked.events_read_max = asked.known_last = 0;
     asked.deadline_ns = clock_monotonic_ns() + COUNTING_NS;
     asked.hole = &hole;
-    take_types(&asked, request);
-    marks_widen(request, &asked.from_ns, &asked.to_ns);
     for (uint32_t i = 0; i < withdrawn_count(list); i++) {
         if (withdrawn_is_settled(list, &list->at[i]))
             continue;
@@ -540,7 +543,8 @@ void unreplaced_count(struct parts *p, const struct query *q, const sluice_v1_Qu
 
         if (e == 0 && takes_later_amendments(&asked, request))
             e = add_later_amendments(&c);
-        if (e == 0 && request->market == sluice_v1_QueryRequest_Market_WITH_QUOTE)
+        if (e == 0 && request->market == sluice_v1_QueryRequest_Market_WITH_QUOTE &&
+            !request->book_quotes)
             e = add_earlier_quotes(&c, request->quote_age_ms_max);
         if (e != 0 || c.missing > 0)
             result->withdrawal = c.w->number;
@@ -551,4 +555,21 @@ void unreplaced_count(struct parts *p, const struct query *q, const sluice_v1_Qu
         free(c.later_key);
         free(c.symbol);
     }
+}
+
+void unreplaced_count(struct parts *p, const struct query *q, const sluice_v1_QueryRequest *request,
+                      struct query_result *result, struct unreplaced_periods *periods)
+{
+    const bool of_bars = request->what == sluice_v1_QueryRequest_What_BARS;
+    struct query asked = *q;
+
+    take_types(&asked, request);
+    marks_widen(request, &asked.from_ns, &asked.to_ns);
+    if (!market_gives_books(request) && !(request->book_quotes && (of_bars || request->has_times)))
+        count_types(p, &asked, request, result, periods);
+    asked.from_ns = 0; /* a book may need any earlier event */
+    asked.types = 1;
+    asked.type[0] = sluice_v1_EventType_ORDERBOOK;
+    if (market_gives_books(request) || request->book_quotes)
+        count_types(p, &asked, request, result, periods);
 }

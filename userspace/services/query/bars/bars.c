@@ -480,6 +480,7 @@ int bars_answer(struct parts *p, const struct query *q, const struct bars_wanted
     a->wanted = wanted;
     a->events = 0;
     a->making.parts = p;
+    a->making.book_quotes = wanted->book_quotes;
     a->making.choices.setting = wanted->setting;
     a->making.choices.error = error;
     a->making.result = ret;

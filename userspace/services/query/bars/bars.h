@@ -18,6 +18,12 @@
 struct bars;
 struct calendar_set;
 
+/* Reads quotes that are not stored, in the order of their times. Returns as a step of making.h. */
+typedef int bars_quotes_fn(struct parts *p, const struct query *q,
+                           const sluice_v1_QueryRequest *request,
+                           int (*each)(void *arg, const struct event_out *quote), void *arg,
+                           struct query_result *result);
+
 struct bars_wanted {
     const sluice_v1_QueryRequest *request; /* its options of bars, its types and its limit */
     const struct calendar_set *calendars;  /* NULL: only the built-in one */
@@ -29,6 +35,7 @@ struct bars_wanted {
     /* It begins as NULL. If each() ends a call, the result is `cut`, and the next call with the
      * same state continues there. NULL: there is one call. */
     struct bars **state;
+    bars_quotes_fn *book_quotes; /* for a request with book_quotes */
 };
 
 /* q chooses the events, but not their type. The result of the first call has the warnings and cuts

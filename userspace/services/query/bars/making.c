@@ -233,6 +233,7 @@ static int contents_of_index(struct run *r, struct part *part)
     for (uint32_t i = 0; e == 0 && i < o.index->header.kinds; i++) {
         contents |= (o.kind[i].flags & KIND_AMENDS) != 0 ? PART_HAS_AMENDMENTS : 0;
         contents |= o.kind[i].type == sluice_v1_EventType_BAR ? PART_HAS_BARS : 0;
+        contents |= o.kind[i].type == sluice_v1_EventType_ORDERBOOK ? PART_HAS_BOOKS : 0;
     }
     opened_fini(&o);
     return e == -ENODATA ? PART_HAS_AMENDMENTS | PART_HAS_BARS : e < 0 ? e : contents;

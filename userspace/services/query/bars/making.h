@@ -73,6 +73,7 @@ struct making {
     struct dated_range asked; /* it has dates only if the bars have whole days */
     struct query_result *result;
     char *error;
+    bars_quotes_fn *book_quotes;
 
     struct periods periods;
     const struct calendar_set *calendars; /* NULL: no option needs them */

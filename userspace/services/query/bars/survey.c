@@ -299,6 +299,7 @@ int survey_make(struct survey *s, struct making *m, const struct query_name *aft
     for (uint32_t i = 0; i < m->facts_n; i++)
         m->facts[i].is_surveyed = false;
     q.match = NULL;
+    q.type[0] = m->request->book_quotes ? sluice_v1_EventType_ORDERBOOK : q.type[0];
     q.amendments = AMENDMENTS_TOO; /* see making.has_hidden_trades */
     if (making_takes_ticks(m))
         e = making_run(m, &q, survey_all, &y);

@@ -476,8 +476,23 @@ static int add_ticks(struct adding *a)
     return making_run(m, &m->query, add_all, a) ?: a->times.n > 0 ? add_contested(a) : 0;
 }
 
+/* A side that a book lacks is empty, so its quotes are never combined. */
+static int add_book_quote(void *making, const struct event_out *quote)
+{
+    struct making *m = making;
+    struct bar_price p;
+    struct detail d;
+    struct bar *b;
+    int e = making_detail(m, quote, sluice_v1_Event_quote_tag, &d);
+
+    e = e <= 0 ? e : ticks_place_quote(m, &d, quote->time_ns, true, &p, &b);
+    return e <= 0 ? e : bar_add_open_close(&m->set, b, p, p);
+}
+
 int ticks_add(struct making *m)
 {
+    if (m->request->book_quotes)
+        return m->book_quotes(m->parts, &m->query, m->request, add_book_quote, m, m->result);
     bool has_ties = false;
     struct adding a = {
         .making = m,

@@ -98,5 +98,7 @@ int venues_check_eve(struct making *m)
         return 0;
     q.from_ns = ((uint64_t)m->asked.from_date * PERIODS_DAY_S - DATES_EAST_S_MAX) * NS_PER_S;
     q.to_ns = m->from_ns;
-    return search_read(NULL, m->parts, &q, &to, m->result);
+    return m->request->book_quotes
+               ? m->book_quotes(m->parts, &q, m->request, check_event, m, m->result)
+               : search_read(NULL, m->parts, &q, &to, m->result);
 }

@@ -605,6 +605,10 @@ static int join(struct joining *j, uint64_t first_ns, uint64_t last_ns)
 int asof_join(struct asof *a, struct market *m)
 {
     assert(a->keys > 0);
+    if (m->request->book_quotes) {
+        clear_quotes(&a->batch);
+        return asof_books_join(a, m);
+    }
     const uint64_t one_ns = seen_ns(a, a->key), other_ns = seen_ns(a, &a->key[a->keys - 1]);
     struct query_result part = { 0 };
     uint32_t *next = calloc(a->symbols.n + 1, sizeof *next);

@@ -146,6 +146,11 @@ asof_quote_of(const struct asof *a, const struct asof_key *key, struct asof_quot
     return room;
 }
 
+/* --- asof_books.c: for asof.c ----------------------------------------------------------------- */
+
+/* As asof_join(), with the best levels of books. The batch has no quotes yet. */
+int asof_books_join(struct asof *a, struct market *m);
+
 /* --- asof_own.c: for asof.c and asof_quotes.c ------------------------------------------------- */
 
 /* Sorts the records, and leaves them without quotes. */

@@ -17,9 +17,6 @@
 #define MOMENT_BYTES_MAX (256u << 20)
 /* No collector keeps more levels within the range, so earlier snapshots are not tried for more. */
 #define KEPT_DEPTH_MAX (EVENT_LEVELS_MAX / 2)
-/* The search for other books goes back beyond the snapshot, but no further than this. */
-#define RECENT_EVENTS 200u
-#define RECENT_NS     (86400 * NS_PER_S)
 
 /* --- which events ----------------------------------------------------------------------------- */
 
@@ -36,10 +33,10 @@ int book_read(struct rebuilding *r, uint64_t from_ns, uint64_t to_ns, bool newes
 static int on_newest(void *arg, const struct event_out *event)
 {
     struct rebuilding *r = arg;
-    const char *venue = r->market->request->book_venue;
     struct book_event e;
 
-    if (!book_event_read(&e, event) || (venue[0] != '\0' && !fields_text_is(e.venue, venue)))
+    if (!book_event_read(&e, event) || (r->venue != NULL && !fields_text_is(e.venue, r->venue)) ||
+        (r->source != NULL && !fields_text_is(e.source, r->source)))
         return 0;
     if (event_copy_set(&r->newest, event) < 0)
         return -ENOMEM;
@@ -227,30 +224,30 @@ int book_apply(void *rebuilding, const struct event_out *event)
     return 0;
 }
 
-int book_moment_add(struct rebuilding *r, const struct event_out *event)
+int book_moment_add(struct event_list *moment, const struct event_out *event)
 {
-    if (r->moment.used + r->moment.n * sizeof *r->moment.event > MOMENT_BYTES_MAX)
+    if (moment->used + moment->n * sizeof *moment->event > MOMENT_BYTES_MAX)
         return -EOVERFLOW;
-    return event_list_add(&r->moment, event);
+    return event_list_add(moment, event);
 }
 
-int book_moment_give(struct rebuilding *r, book_each_fn *each, void *arg)
+int book_moment_give(struct event_list *moment, book_each_fn *each, void *arg)
 {
-    const size_t n = r->moment.n;
+    const size_t n = moment->n;
     struct ordered *order = n > 1 ? malloc(n * sizeof *order) : NULL;
     bool is_numbered = order != NULL;
     int e = n > 1 && order == NULL ? -ENOMEM : 0;
 
     for (size_t i = 0; is_numbered && i < n; i++) {
-        order[i] = (struct ordered){ event_sequence(event_list_get(&r->moment, i)), i };
+        order[i] = (struct ordered){ event_sequence(event_list_get(moment, i)), i };
         is_numbered = order[i].sequence != 0;
     }
     if (is_numbered)
         qsort(order, n, sizeof *order, by_sequence);
     for (size_t i = 0; e == 0 && i < n; i++)
-        e = each(arg, event_list_get(&r->moment, is_numbered ? order[i].number : i));
+        e = each(arg, event_list_get(moment, is_numbered ? order[i].number : i));
     free(order);
-    event_list_clear(&r->moment);
+    event_list_clear(moment);
     return e;
 }
 
@@ -270,7 +267,7 @@ int book_moment_end(struct rebuilding *r, uint64_t time_ns, book_each_fn *each, 
 {
     if (r->moment.n == 0 || r->moment.event[0].out.time_ns == time_ns || time_ns <= r->snapshot_ns)
         return 0;
-    const int e = book_moment_give(r, each, arg);
+    const int e = book_moment_give(&r->moment, each, arg);
 
     if (e >= 0)
         book_remember(r, time_ns);
@@ -305,7 +302,7 @@ static int on_change(void *arg, const struct event_out *event)
         if (event->index >= r->yielded.index)
             r->yielded.index = 0;
     }
-    return book_moment_add(r, event);
+    return book_moment_add(&r->moment, event);
 }
 
 /* --- several collectors ----------------------------------------------------------------------- */
@@ -389,7 +386,7 @@ static int yielded_compare(struct rebuilding *r)
 static bool needs_merge(const struct rebuilding *r)
 {
     const struct book_facts *f = &r->state.facts;
-    const uint32_t depth = r->market->request->book_depth;
+    const uint32_t depth = r->depth;
     const bool is_short =
         depth <= KEPT_DEPTH_MAX && book_state_short_side(&r->state, depth) != BOOK_SIDES;
 
@@ -407,10 +404,10 @@ static int collectors_sort_out(struct rebuilding *r)
     r->known_ns = f->from_ns;
     if (f->snapshot.index == 0)
         return 0;
-    if (is_unordered)
-        e = book_chain_rebuild(r);
-    else if (needs_merge(r))
-        e = book_merge_rebuild(r);
+    r->is_sorted_out = is_unordered || needs_merge(r);
+    if (r->is_sorted_out)
+        e = is_unordered ? book_chain_rebuild(r) : book_merge_rebuild(r);
+    r->is_sorted_out |= r->yielded.index != 0;
     if (e == 0 && r->yielded.index != 0)
         e = yielded_compare(r);
     if (is_unordered && r->yielded.differs && r->yielded.names_last_change)
@@ -503,7 +500,9 @@ static int check_gaps(struct rebuilding *r, uint64_t began_ns)
 
     if (is_as_of)
         since.to_ns = MIN(q->to_ns - 1, MAX(asked->as_of_ns, r->newest.out.time_ns)) + 1;
-    r->market->result->gaps = q->gaps.count(q->gaps.arg, &since);
+    const uint32_t gaps = q->gaps.count(q->gaps.arg, &since);
+
+    r->market->result->gaps = MAX(r->market->result->gaps, gaps);
     for (unsigned i = 0; f->snapshot.index != 0 && i < MAX(q->sources, 1); i++) {
         since.source = q->sources > 0
                            ? q->source[i].text
@@ -546,12 +545,12 @@ static int find_others(struct rebuilding *r)
     const struct tiers_hole *hole = NULL; /* the book needs no pack that is lost there */
     struct query q = r->query;
 
-    if (is_named || f->has_others || f->snapshot.index == 0 || f->changes >= RECENT_EVENTS)
+    if (is_named || f->has_others || f->snapshot.index == 0 || f->changes >= BOOK_RECENT_EVENTS)
         return 0;
-    q.from_ns = f->from_ns - MIN(f->from_ns, RECENT_NS);
+    q.from_ns = f->from_ns - MIN(f->from_ns, BOOK_RECENT_NS);
     q.to_ns = f->from_ns;
     q.hole = &hole;
-    return market_read(r->market, &q, true, RECENT_EVENTS - f->changes, on_recent, r);
+    return market_read(r->market, &q, true, BOOK_RECENT_EVENTS - f->changes, on_recent, r);
 }
 
 static int rebuild(struct rebuilding *r)
@@ -581,34 +580,42 @@ static int rebuild(struct rebuilding *r)
     if (e == 0)
         e = market_read(m, &r->query, false, 0, on_change, r);
     if (e == 0)
-        e = book_moment_give(r, book_apply, r);
+        e = book_moment_give(&r->moment, book_apply, r);
     if (e == 0)
         e = collectors_sort_out(r);
+    r->plain_outdated = r->state.facts.outdated;
     return e ?: check_interruption(r);
+}
+
+int book_rebuild(struct rebuilding *r)
+{
+    struct market *m = r->market;
+    const uint64_t began_ns = clock_unix_ns();
+
+    r->query = market_query(m, sluice_v1_EventType_ORDERBOOK);
+    r->mark = (struct book_mark){ .history = query_history(m->query),
+                                  .to_ns = m->query->to_ns,
+                                  .last = m->query->last };
+    int e = market_read(m, &r->query, true, 0, on_newest, r);
+
+    if (e == 0 && r->newest.out.index != 0)
+        e = rebuild(r);
+    event_list_fini(&r->moment);
+    return e == 0 && m->query->gaps.count != NULL ? check_gaps(r, began_ns) : e;
 }
 
 int book_prepare(struct market *m)
 {
-    struct rebuilding r = {
-        .market = m,
-        .query = market_query(m, sluice_v1_EventType_ORDERBOOK),
-        .mark = { .history = query_history(m->query),
-                  .to_ns = m->query->to_ns,
-                  .last = m->query->last },
-    };
-    const uint64_t began_ns = clock_unix_ns();
-    int e = market_read(m, &r.query, true, 0, on_newest, &r);
+    const char *venue = m->request->book_venue;
+    struct rebuilding r = { .market = m,
+                            .venue = venue[0] != '\0' ? venue : NULL,
+                            .depth = m->request->book_depth };
+    int e = book_rebuild(&r);
 
     if (e == 0 && r.newest.out.index != 0)
-        e = rebuild(&r);
-    if (e == 0 && m->query->gaps.count != NULL)
-        e = check_gaps(&r, began_ns);
-    if (e == 0 && r.newest.out.index != 0)
         e = find_others(&r)
-                ?: book_write(&m->events, &r.state, &r.newest.out, m->request->book_depth,
-                              r.complete_ns);
+                ?: book_write(&m->events, &r.state, &r.newest.out, r.depth, r.complete_ns);
     event_copy_fini(&r.newest);
-    event_list_fini(&r.moment);
     book_state_fini(&r.state);
     return e;
 }

@@ -386,13 +386,13 @@ static int on_event(void *arg, const struct event_out *event)
     int result = 0;
 
     if (r->moment.n > 0 && r->moment.event[0].out.time_ns != event->time_ns)
-        result = book_moment_give(r, event_take, c);
+        result = book_moment_give(&r->moment, event_take, c);
     if (result < 0 || c->state == CHAIN_BROKEN)
         return result ?: 1;
     if (!book_belongs(r, event, &e) || book_event_is_provisional(&e))
         return 0;
     if (c->steps == 0 || c->step[c->steps - 1].place != event_place(event))
-        return book_moment_add(r, event);
+        return book_moment_add(&r->moment, event);
     const struct link l = link_of(&e, event->time_ns);
 
     assert(l.is_snapshot || r->state.facts.snapshot.index != 0); /* invariant 7 */
@@ -421,7 +421,7 @@ static int chain_apply(struct chain *c, const struct link *last)
     if (e == 0 && c->state == CHAIN_ROOTED)
         e = book_read(r, r->query.from_ns, r->query.to_ns, false, on_event, c);
     if (e == 0)
-        e = book_moment_give(r, event_take, c);
+        e = book_moment_give(&r->moment, event_take, c);
     if (c->steps > 0)
         c->state = CHAIN_BROKEN;
     free(c->step);

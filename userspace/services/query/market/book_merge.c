@@ -87,7 +87,7 @@ static int on_event(void *arg, const struct event_out *event)
     struct book_event book;
     const int e = book_moment_end(r, event->time_ns, event_merge, m);
 
-    return e ?: book_belongs(r, event, &book) ? book_moment_add(r, event) : 0;
+    return e ?: book_belongs(r, event, &book) ? book_moment_add(&r->moment, event) : 0;
 }
 
 /* Leaves the state empty if there is no such snapshot. last_ns: the time of the last one. */
@@ -104,7 +104,7 @@ static int merge(struct merging *m, uint64_t last_ns)
     }
     if (e == 0)
         e = book_read(r, r->query.from_ns, r->query.to_ns, false, on_event, m);
-    return e ?: book_moment_give(r, event_merge, m);
+    return e ?: book_moment_give(&r->moment, event_merge, m);
 }
 
 /* A snapshot without a range may be an older collector's, so it cannot mend a cut one. */
@@ -118,7 +118,7 @@ static bool is_deep_enough(const struct book_state *merged, const struct book_st
 int book_merge_rebuild(struct rebuilding *r)
 {
     const struct book_facts plain = r->state.facts;
-    const uint32_t depth = r->market->request->book_depth;
+    const uint32_t depth = r->depth;
     bool is_over = false;
     int e = 0;
 

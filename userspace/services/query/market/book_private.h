@@ -14,6 +14,9 @@
 #include "query/market/market_private.h"
 
 #define BOOK_SKEW_NS (5 * NS_PER_S) /* between two collectors' stamps of one change, at most */
+/* The search for other books goes back beyond the snapshot, but no further than this. */
+#define BOOK_RECENT_EVENTS 200u
+#define BOOK_RECENT_NS     (86400 * NS_PER_S)
 
 /* The last provisional snapshot in the log that has yielded to the book. */
 struct yielded_snapshot {
@@ -25,6 +28,8 @@ struct yielded_snapshot {
 
 struct rebuilding {
     struct market *market;
+    const char *source, *venue; /* that the book must have, unless NULL */
+    uint32_t depth;             /* as in book_write() */
     struct query query;
     struct event_copy newest; /* of the book's events */
     struct book_event chosen; /* the same: its source and venue are the book's */
@@ -41,12 +46,17 @@ struct rebuilding {
     bool has_change, is_provisional; /* after the snapshot; the snapshot */
     bool has_later_event;            /* than the asked time; known only for a doubtful book */
     struct yielded_snapshot yielded;
+    bool is_sorted_out;      /* it may need more than applying the events in their order */
+    uint64_t plain_outdated; /* state.facts.outdated before later events and gaps were checked */
 };
 
 typedef int book_each_fn(void *arg, const struct event_out *event);
 
 /* --- book.c ----------------------------------------------------------------------------------- */
 
+/* Rebuilds the book of r->market's query. r begins as zeros, but for its first four members. The
+ * caller frees its `state` and `newest`, also after an error. */
+int book_rebuild(struct rebuilding *r);
 /* Reads the symbol's book events from from_ns on and before to_ns. */
 int book_read(struct rebuilding *r, uint64_t from_ns, uint64_t to_ns, bool newest_first,
               book_each_fn *each, void *arg);
@@ -59,9 +69,9 @@ int book_recall(struct rebuilding *r, uint64_t to_ns);
 void book_remember(struct rebuilding *r, uint64_t to_ns);
 /* Applies an event to the state of a struct rebuilding, and counts the work. */
 int book_apply(void *rebuilding, const struct event_out *event);
-int book_moment_add(struct rebuilding *r, const struct event_out *event);
-/* Empties r->moment into `each`: by `sequence` if all have one, else in the order of the log. */
-int book_moment_give(struct rebuilding *r, book_each_fn *each, void *arg);
+int book_moment_add(struct event_list *moment, const struct event_out *event);
+/* Empties a moment into `each`: by `sequence` if all have one, else in the order of the log. */
+int book_moment_give(struct event_list *moment, book_each_fn *each, void *arg);
 /* Does that, and remembers the state, if an event of this time follows the moment. */
 int book_moment_end(struct rebuilding *r, uint64_t time_ns, book_each_fn *each, void *arg);
 /* Begins a further rebuilding of r's book, whose states are remembered under their own key. */

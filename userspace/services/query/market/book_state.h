@@ -102,6 +102,11 @@ struct book_state {
 void book_facts_note(struct book_facts *f, const struct event_out *event);
 /* Makes the book doubtful if the event names another change before it than the last one. */
 void book_facts_check_link(struct book_facts *f, uint64_t previous_ns);
+/* Is the book doubtful, whatever depth is asked for? */
+static inline bool book_facts_are_doubtful(const struct book_facts *f)
+{
+    return f->snapshot.index == 0 || f->gaps > 0 || f->outdated != 0;
+}
 /* Has its sequence jumped or gone back? */
 bool book_facts_is_out_of_step(const struct book_facts *f);
 /* Has a side a range because the snapshot had no room for more levels? */

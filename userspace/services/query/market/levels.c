@@ -6,14 +6,18 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
 
 #include "base/decimal.h"
 
-#define SLOTS_MIN 256u
+#define SLOTS_MIN  256u
+#define BEST_SPARE 32u /* so many of the best levels can go before all have to be sorted again */
 
 void levels_fini(struct levels *l)
 {
     free(l->slot);
+    free(l->best);
     *l = (struct levels){ 0 };
 }
 
@@ -52,8 +56,39 @@ static int make_room(struct levels *l)
         if (l->slot[i].size > 0)
             *slot_of(&next, l->slot[i].price) = l->slot[i];
     free(l->slot);
-    *l = next;
+    l->slot = next.slot;
+    l->slots = next.slots;
+    l->used = next.used;
     return 0;
+}
+
+static bool is_better(const struct levels *l, __int128 price, __int128 than)
+{
+    return l->are_bids ? price > than : price < than;
+}
+
+static void best_set(struct levels *l, const struct level *level)
+{
+    uint32_t at = 0;
+
+    if (!l->has_only_best &&
+        (l->best_n == 0 || is_better(l, l->best[l->best_n - 1].price, level->price)))
+        return;
+    while (at < l->best_n && is_better(l, l->best[at].price, level->price))
+        at++;
+    const bool was_there = at < l->best_n && l->best[at].price == level->price;
+    const bool is_there = level->size > 0;
+
+    if (was_there != is_there)
+        memmove(&l->best[at + is_there], &l->best[at + was_there],
+                (l->best_n - at - was_there) * sizeof *l->best);
+    if (is_there)
+        l->best[at] = *level;
+    l->best_n = l->best_n + is_there - was_there;
+    if (l->best_n == l->best_room) {
+        l->best_n--;
+        l->has_only_best = false;
+    }
 }
 
 int levels_set(struct levels *l, const struct level *level)
@@ -69,6 +104,8 @@ int levels_set(struct levels *l, const struct level *level)
     l->used += !slot->is_used;
     *slot = *level;
     slot->is_used = true;
+    if (l->best != NULL)
+        best_set(l, level);
     return 0;
 }
 
@@ -120,4 +157,25 @@ static int highest_first(const void *a, const void *b) { return lowest_first(b, 
 void levels_sort(struct level *list, size_t n, bool are_bids)
 {
     qsort(list, n, sizeof *list, are_bids ? highest_first : lowest_first);
+}
+
+int levels_best(struct levels *l, bool are_bids, uint32_t depth, const struct level **ret)
+{
+    struct level *all;
+    size_t n;
+
+    if (l->best_n < depth && !l->has_only_best) {
+        l->best_room = depth + BEST_SPARE + 1;
+        l->best = l->best ?: malloc(l->best_room * sizeof *l->best);
+        if (l->best == NULL || levels_list(l, &all, &n) < 0)
+            return -ENOMEM;
+        levels_sort(all, n, are_bids);
+        l->are_bids = are_bids;
+        l->best_n = (uint32_t)MIN(n, l->best_room - 1);
+        l->has_only_best = l->best_n == n;
+        memcpy(l->best, all, l->best_n * sizeof *all);
+        free(all);
+    }
+    *ret = l->best;
+    return (int)MIN(l->best_n, depth);
 }

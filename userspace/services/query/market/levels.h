@@ -24,6 +24,10 @@ struct level {
 struct levels {
     struct level *slot;
     size_t slots, used; /* slots: 0 or a power of two */
+    /* After levels_best(): the first levels of the side, in order, which levels_set() keeps up. */
+    struct level *best;
+    uint32_t best_n, best_room;
+    bool are_bids, has_only_best; /* the side has no other levels */
 };
 
 void levels_fini(struct levels *l);
@@ -40,5 +44,8 @@ bool levels_are_equal(const struct levels *a, const struct levels *b);
 int levels_list(const struct levels *l, struct level **ret, size_t *ret_n);
 /* Sorts a list, the best level first. */
 void levels_sort(struct level *list, size_t n, bool are_bids);
+/* Lends the best levels until the next change. Returns their number, which is at most `depth`, or
+ * -ENOMEM. With the same arguments, later calls rarely look at the other levels. */
+int levels_best(struct levels *l, bool are_bids, uint32_t depth, const struct level **ret);
 
 #endif

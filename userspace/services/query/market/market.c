@@ -11,6 +11,9 @@
 #include "config/quantity.h"
 #include "event/rows.h"
 #include "proto/event.pb.h"
+#include "query/market/book_replay.h"
+
+#define BOOK_EVERY_MS_MAX (365 * 86400000ull)
 
 static bool has_own_type(const sluice_v1_QueryRequest *r)
 {
@@ -25,13 +28,64 @@ static bool has_other_types(const sluice_v1_QueryRequest *r, uint32_t one, uint3
     return false;
 }
 
+static int take_duration(const char *value, uint64_t ms_max, uint64_t *ms)
+{
+    const bool has_unit = value[strspn(value, "0123456789. ")] != '\0';
+    const int e = has_unit ? quantity_read("age_ms", value, ms) : -EINVAL;
+
+    return e < 0 || *ms == 0 || *ms > ms_max ? -EINVAL : 0;
+}
+
 int market_take_quote_age(void *request, const char *name, const char *value)
 {
-    sluice_v1_QueryRequest *r = request;
-    const bool has_unit = value[strspn(value, "0123456789. ")] != '\0';
-    const int e = has_unit ? quantity_read("age_ms", value, &r->quote_age_ms_max) : -EINVAL;
+    return take_duration(value, UINT64_MAX, &((sluice_v1_QueryRequest *)request)->quote_age_ms_max);
+}
 
-    return e < 0 || r->quote_age_ms_max == 0 ? -EINVAL : 0;
+int market_take_book_every(void *request, const char *name, const char *value)
+{
+    sluice_v1_QueryRequest *r = request;
+
+    r->market = sluice_v1_QueryRequest_Market_BOOK_OVER_TIME;
+    r->book_every_ms = 0;
+    return strcmp(value, "change") == 0
+               ? 0
+               : take_duration(value, BOOK_EVERY_MS_MAX, &r->book_every_ms);
+}
+
+static bool wants_type(const sluice_v1_QueryRequest *r, uint32_t type)
+{
+    for (pb_size_t i = 0; i < r->types_count; i++)
+        if (r->types[i] == type)
+            return true;
+    return r->types_count == 0;
+}
+
+static const char *check_book_quotes(const sluice_v1_QueryRequest *r)
+{
+    const bool is_latest = r->market == sluice_v1_QueryRequest_Market_LATEST;
+    const bool has_quotes = r->what == sluice_v1_QueryRequest_What_BARS
+                                ? r->bar_price != sluice_v1_QueryRequest_Price_TRADED
+                            : is_latest ? wants_type(r, sluice_v1_EventType_QUOTE)
+                                        : r->market == sluice_v1_QueryRequest_Market_WITH_QUOTE;
+
+    if (!has_quotes)
+        return "book-quotes is for with-quote, latest quotes and bars of quotes";
+    return is_latest && r->pattern[0] != '\0' ? "latest with book-quotes takes no pattern" : NULL;
+}
+
+static const char *check_book(const sluice_v1_QueryRequest *r, bool has_order)
+{
+    if (r->symbols_count != 1)
+        return "a book is of one symbol";
+    if (r->market == sluice_v1_QueryRequest_Market_BOOK)
+        return has_order || r->types_count > 0 || r->pattern[0] != '\0' || r->from_ns != 0
+                   ? "a book takes no type, pattern, order or beginning"
+                   : NULL;
+    if (r->book_depth > EVENT_LEVELS_MAX || r->book_every_ms > BOOK_EVERY_MS_MAX)
+        return "the depth or the interval of the books is too large";
+    return has_order || r->types_count > 0 || r->pattern[0] != '\0' || r->limit != 0
+               ? "books over time take no type, pattern, order or limit"
+               : NULL;
 }
 
 static const char *check_join(const sluice_v1_QueryRequest *r)
@@ -66,6 +120,8 @@ const char *market_check(const sluice_v1_QueryRequest *r)
                        r->market == sluice_v1_QueryRequest_Market_LATEST))
         return "as-sent is for events and counts; bars and latest always apply cancels and "
                "corrections";
+    if (r->book_quotes && check_book_quotes(r) != NULL)
+        return check_book_quotes(r);
     if (r->market == sluice_v1_QueryRequest_Market_NO_MARKET)
         return NULL;
     if (r->what != sluice_v1_QueryRequest_What_EVENTS)
@@ -79,11 +135,8 @@ const char *market_check(const sluice_v1_QueryRequest *r)
     case sluice_v1_QueryRequest_Market_WITH_QUOTE:
         return check_join(r);
     case sluice_v1_QueryRequest_Market_BOOK:
-        if (r->symbols_count != 1)
-            return "a book is of one symbol";
-        return has_order || r->types_count > 0 || r->pattern[0] != '\0' || r->from_ns != 0
-                   ? "a book takes no type, pattern, order or beginning"
-                   : NULL;
+    case sluice_v1_QueryRequest_Market_BOOK_OVER_TIME:
+        return check_book(r, has_order);
     default:
         return "this version does not know that kind of query";
     }
@@ -93,7 +146,9 @@ struct query market_query(const struct market *m, uint8_t type)
 {
     struct query q = *m->query;
 
-    q.type[0] = type;
+    q.type[0] = type == sluice_v1_EventType_QUOTE && m->request->book_quotes
+                    ? sluice_v1_EventType_ORDERBOOK
+                    : type;
     q.types = 1;
     return q;
 }
@@ -119,27 +174,78 @@ int market_read(struct market *m, const struct query *q, bool newest_first, uint
     return market_account(m, &part, e);
 }
 
+/* Has each trade of the latest events a quote, as far as their numbers tell? */
+static bool has_enough_quotes(struct event_list *events)
+{
+    struct index_fields f;
+    size_t quotes = 0;
+
+    for (size_t i = 0; i < events->n; i++) {
+        index_fields_read(&f, event_list_get(events, i)->event, events->event[i].out.event_bytes);
+        quotes += f.which == sluice_v1_Event_quote_tag;
+    }
+    return quotes > 0 && 2 * quotes >= events->n;
+}
+
+static int prepare_latest(struct market *m)
+{
+    const sluice_v1_QueryRequest *r = m->request;
+    const struct query *asked = m->query, trades = market_query(m, sluice_v1_EventType_TRADE);
+    int e = 0;
+
+    m->query = r->book_quotes ? &trades : asked;
+    if (!r->book_quotes || wants_type(r, sluice_v1_EventType_TRADE))
+        e = latest_prepare(m, has_own_type(r) ? asked->type[0] : 0);
+    m->query = asked;
+    if (e == 0 && r->book_quotes)
+        e = book_quotes_add_latest(m);
+    if (e != 0 || !wants_type(r, sluice_v1_EventType_QUOTE))
+        return e;
+    return market_check_quotes(m->parts, asked, r, has_enough_quotes(&m->events),
+                               &m->result->has_other_quotes);
+}
+
 static int prepare(struct market *m)
 {
     m->is_prepared = true;
-    return m->request->market == sluice_v1_QueryRequest_Market_LATEST
-               ? latest_prepare(m, has_own_type(m->request) ? m->query->type[0] : 0)
-               : book_prepare(m);
+    return m->request->market == sluice_v1_QueryRequest_Market_LATEST ? prepare_latest(m)
+                                                                      : book_prepare(m);
+}
+
+static struct market *begin_call(struct market **market, struct parts *p, const struct query *q,
+                                 const sluice_v1_QueryRequest *request, struct query_result *ret)
+{
+    struct market *m = *market = *market ?: calloc(1, sizeof *m);
+
+    if (m == NULL)
+        return NULL;
+    m->parts = p;
+    m->query = q;
+    m->request = request;
+    m->result = ret;
+    /* A join may work with a copy of the market, which has to share the replay. */
+    return request->book_quotes && m->replay == NULL && book_replay_begin(m, 0, 0) < 0 ? NULL : m;
+}
+
+int market_give_books(struct market **market, struct parts *p, const struct query *q,
+                      const sluice_v1_QueryRequest *request, market_book_fn *each, void *arg,
+                      struct query_result *ret)
+{
+    struct market *m = begin_call(market, p, q, request, ret);
+    const int e = m != NULL ? book_series_give(m, each, arg) : -ENOMEM;
+
+    return MIN(e, 0);
 }
 
 int market_give(struct market **market, struct parts *p, const struct query *q,
                 const sluice_v1_QueryRequest *request, struct query_reader *to,
                 struct query_result *ret)
 {
-    struct market *m = *market = *market ?: calloc(1, sizeof *m);
+    struct market *m = begin_call(market, p, q, request, ret);
     int e = 0;
 
     if (m == NULL)
         return -ENOMEM;
-    m->parts = p;
-    m->query = q;
-    m->request = request;
-    m->result = ret;
     if (request->market == sluice_v1_QueryRequest_Market_WITH_QUOTE)
         e = request->has_times ? with_times_give(m, to) : with_quote_give(m, to);
     else if (!m->is_prepared)
@@ -158,5 +264,6 @@ void market_free(struct market *m)
     event_list_fini(&m->events);
     with_quote_free(m->with_quote);
     with_times_free(m->with_times);
+    book_replay_free(m->replay);
     free(m);
 }

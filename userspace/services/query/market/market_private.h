@@ -24,11 +24,16 @@ struct market {
 
     struct with_quote *with_quote; /* in place of those three, for trades with quotes */
     struct with_times *with_times; /* the same for a user's table */
+    struct book_replay *replay;    /* for books over time, and for their quotes */
 };
 
 /* Each of these fills m->events. */
 int latest_prepare(struct market *m, uint8_t own_type); /* 0: trades and quotes */
 int book_prepare(struct market *m);
+int book_quotes_add_latest(struct market *m); /* between the trades that it has */
+
+/* Gives books over time, until the reader or the query ends. */
+int book_series_give(struct market *m, market_book_fn *each, void *arg);
 
 /* Brings what is settled for all symbols up to date. The table has to be complete for the query. */
 int latest_settle(struct market *m, const struct query *q, struct last_events *t,
@@ -41,7 +46,8 @@ void with_quote_free(struct with_quote *w); /* safe on NULL */
 int with_times_give(struct market *m, struct query_reader *to);
 void with_times_free(struct with_times *w);
 
-/* The query for events of one type, with the other conditions of m's. */
+/* The query for events of one type, with the other conditions of m's. With book_quotes, books
+ * take the place of quotes. */
 struct query market_query(const struct market *m, uint8_t type);
 
 /* Adds a part of the work, which has ended with e, to m's result. */

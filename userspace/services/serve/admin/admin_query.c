@@ -148,6 +148,13 @@ static int write_bar(void *arg, const struct bar_out *bar, uint32_t n)
     return begin_file(q) ?: export_bars(q->export, bar, n) ?: relay_pass(&q->relay);
 }
 
+static int write_book(void *arg, const struct book_out *book)
+{
+    struct admin_query *q = arg;
+
+    return begin_file(q) ?: export_book(q->export, book) ?: relay_pass(&q->relay);
+}
+
 /* After the last slice. An answer that finish() refuses leaves its file without an end. */
 static void end_file(struct admin_query *q)
 {
@@ -175,7 +182,8 @@ static struct answer_sink sink_of(struct admin_query *q)
                                  write_bar,
                                  task_goes_cold,
                                  export_fields(q->export),
-                                 export_takes_vectors(q->export) ? write_vectors : NULL };
+                                 export_takes_vectors(q->export) ? write_vectors : NULL,
+                                 write_book };
 }
 
 /* A replay may read the whole log, so it gets the lowest priority. Such a thread must not wait for

@@ -161,6 +161,8 @@ static const struct parameter {
         FLAG_NUMBER(heartbeat_s, 1, 15, .takes = "a number of seconds, from 1 to 15"), "")
     ROW(BARS, "length", "LENGTH", FLAG_CALL(request, bars_take_length, .takes = BARS_LENGTHS), "")
     ROW(BOOK, "at", "TIME", FLAG_TEXT(at), "")
+    ROW(BOOK, "every", "STEP",
+        FLAG_CALL(request, market_take_book_every, .takes = MARKET_BOOK_EVERY), "")
     ROW(BOOK, "venue", "VENUE", FLAG_TEXT(venue), "")
     ROW(BOOK, "depth", "N", FLAG_NUMBER(request.book_depth, 1, EVENT_LEVELS_MAX), "")
     ROW(EVENTS | LATEST | BOOK, "allow-doubtful", NULL, FLAG_BOOL(allows_doubt), "")
@@ -421,6 +423,9 @@ static int end_request(struct reading *r, uint64_t *ret_log_epoch)
         q->other_types_count = 0;
     if (r->conditions != NULL && r->conditions[0] == '\0')
         return REFUSE(r->error, "conditions takes cta, utp, none, or a table as YAML or JSON");
+    if (q->market == sluice_v1_QueryRequest_Market_BOOK ? is_given(r->from) || is_given(r->to)
+                                                        : is_given(r->at))
+        return REFUSE(r->error, "give at for one book, or every with from and to");
     e = COPY(r, "where", q->pattern, r->where) ?: COPY(r, "venue", q->book_venue, r->venue);
     e = e ?: read_after(r, ret_log_epoch) ?: read_times(r, &q->from_ns, &q->to_ns);
     if (e < 0 || q->what != sluice_v1_QueryRequest_What_BARS)

@@ -82,7 +82,8 @@ static bool is_complete(const struct query_stream *q)
  * reader with max-lag-s has got what it asked for. */
 static bool is_certain(const struct query_stream *q)
 {
-    return q->doubt[0] == '\0' && (!q->query.end.is_stale || q->output.read_point.lag_ms_max > 0);
+    return q->doubt[0] == '\0' && q->query.end.doubtful_books == 0 &&
+           (!q->query.end.is_stale || q->output.read_point.lag_ms_max > 0);
 }
 
 /* A query that has given all rows beside a hole ends with an error. Text can do without that. */
@@ -124,6 +125,13 @@ static int on_bar(void *arg, const struct bar_out *bar, uint32_t n)
     struct query_stream *q = arg;
 
     return export_bars(q->export, bar, n) ?: relay_pass(&q->relay);
+}
+
+static int on_book(void *arg, const struct book_out *book)
+{
+    struct query_stream *q = arg;
+
+    return export_book(q->export, book) ?: relay_pass(&q->relay);
 }
 
 /* Waits for the barrier, or checks the lag, if the request asks for that. */
@@ -180,7 +188,8 @@ static void make_slice(struct query_stream *q)
                                       on_bar,
                                       task_goes_cold,
                                       export_fields(q->export),
-                                      export_takes_vectors(q->export) ? on_vectors : NULL };
+                                      export_takes_vectors(q->export) ? on_vectors : NULL,
+                                      on_book };
     const struct admin_source *ask = q->source;
     int e;
 
@@ -257,6 +266,8 @@ static const char *media_type(enum http_format format)
 
 static const char *rows_name(const struct query_stream *q)
 {
+    if (q->query.request.market == sluice_v1_QueryRequest_Market_BOOK_OVER_TIME)
+        return "levels";
     return q->query.request.what == sluice_v1_QueryRequest_What_EVENTS ? "events"
            : q->query.request.what == sluice_v1_QueryRequest_What_BARS ? "bars"
                                                                        : "counts";
@@ -317,19 +328,21 @@ static const char *list_warnings(const struct query_stream *stream, const char *
                                  char ret[WARNINGS_BYTES])
 {
     const struct live_query *q = &stream->query;
-    const char *codes[7 + BAR_WARNINGS] = { "" };
+    const char *codes[8 + BAR_WARNINGS] = { "" };
     size_t n = 0, used = 0;
 
     if (q->end.warning[0] != '\0')
         codes[n++] = "failover";
     if (q->end.is_stale)
         codes[n++] = "stale";
-    if (stream->doubt[0] != '\0')
+    if (stream->doubt[0] != '\0' || q->end.doubtful_books > 0)
         codes[n++] = "doubtful-book";
     if (q->end.withdrawal != 0)
         codes[n++] = "withdrawn";
     if (stream->has_other_books)
         codes[n++] = "other-books";
+    if (q->end.has_other_quotes)
+        codes[n++] = q->request.book_quotes ? "only-quotes" : "only-books";
     if (q->end.has_misfits)
         codes[n++] = "misfits";
     if (q->has_unread_dates)

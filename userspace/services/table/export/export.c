@@ -19,6 +19,7 @@
 #include "table/columns/column_value.h"
 #include "table/columns/event_batch.h"
 #include "table/columns/schema_columns.h"
+#include "table/export/export_books.h"
 #include "table/export/export_columns.h"
 #include "table/export/export_marks.h"
 #include "table/parquet/parquet_queue.h"
@@ -83,6 +84,7 @@ int export_options_read(struct export_options *ret, const sluice_v1_QueryOutput 
         .has_decimals = output->rounds,
         .decimals = output->decimals,
         .times = (enum time_form)output->times,
+        .is_aligned = output->is_aligned,
     };
     return 0;
 }
@@ -97,6 +99,7 @@ void export_options_write(sluice_v1_QueryOutput *ret, const struct export_option
         .rounds = options->has_decimals,
         .decimals = options->decimals,
         .times = (sluice_v1_QueryOutput_Times)options->times,
+        .is_aligned = options->is_aligned,
     };
     snprintf(ret->columns, sizeof ret->columns, "%s", options->columns ?: "");
 }
@@ -126,6 +129,8 @@ static struct column describe(const struct export *x, unsigned at, const struct 
 
     if (r->what == sluice_v1_QueryRequest_What_BARS) {
         c.type = of_bar[x->of_bar[at]->kind];
+    } else if (export_has_books(r)) {
+        c.type = book_columns[at].type;
     } else if (group != NULL) { /* a time and bytes stay the text that names the group */
         c.type = schema_kind_wire(group->kind) == WIRE_LENGTH
                      ? COLUMN_TEXT
@@ -197,7 +202,7 @@ static int open_batch(struct export *x)
     x->rows_unseen = EVENT_BATCH_VECTOR_ROWS;
     while (schema.nanoseconds && x->rows_unseen * x->field_vectors > VALUES_UNSEEN)
         x->rows_unseen /= 2; /* in Arrow, even a null message takes room for its fields */
-    if (r->what == sluice_v1_QueryRequest_What_BARS || rows_are_counts(r))
+    if (r->what == sluice_v1_QueryRequest_What_BARS || rows_are_counts(r) || export_has_books(r))
         e = column_batch_init(x->batch = &x->own, &schema);
     else if ((e = event_batch_open(&x->events, &schema, false)) == 0)
         x->batch = event_batch_rows(x->events);
@@ -319,7 +324,9 @@ uint64_t export_memory_bytes(const struct export *x)
 int export_begin(struct export *x)
 {
     if (x->options.format == EXPORT_TEXT)
-        return rows_head(&x->text);
+        return x->options.is_aligned && export_has_books(x->request)
+                   ? export_books_text(&x->text, NULL, true)
+                   : rows_head(&x->text);
     return x->options.format == EXPORT_ARROW ? arrow_begin(sink_of(x), &x->batch->schema) : 0;
 }
 
@@ -371,6 +378,7 @@ void export_note_end(struct export *x, const sluice_v1_QueryEnd *end)
     add_note(x, "sluice.gaps", end->gaps);
     add_note(x, "sluice.withdrawal", end->withdrawal);
     add_note(x, "sluice.withdrawn", end->withdrawn);
+    add_note(x, "sluice.other_quotes", end->has_other_quotes);
     add_note(x, "sluice.stale", end->is_stale);
     add_note(x, "sluice.misfits", end->has_misfits || export_has_misfits(x));
 }
@@ -634,6 +642,23 @@ int export_bars(struct export *x, const struct bar_out *bar, uint32_t n)
             step = MIN(n - from, x->rows_unseen - x->batch->rows % x->rows_unseen);
             e = put_bars(x, &bar[from], step);
         }
+    }
+    return e;
+}
+
+int export_book(struct export *x, const struct book_out *book)
+{
+    int e = 0;
+
+    if (x->options.format == EXPORT_TEXT)
+        return export_books_text(&x->text, book, x->options.is_aligned);
+    for (uint32_t from = 0, to; e == 0 && from < export_books_rows(book); from = to) {
+        to = MIN(export_books_rows(book), from + x->rows_unseen - x->batch->rows % x->rows_unseen);
+        const bool has_rounded =
+            export_books_put(x->batch, x->chosen, &x->of_prices, book, from, to);
+
+        x->rounded += has_rounded;
+        e = has_rounded && !x->options.has_decimals ? refuse_rounding(x) : write_if_full(x);
     }
     return e;
 }

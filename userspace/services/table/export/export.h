@@ -24,9 +24,11 @@ struct export_options {
     bool has_decimals;     /* the user has asked for so many, and so for rounding */
     unsigned decimals;
     enum time_form times;
-    bool is_array; /* of JSON: each row but the first begins with a comma */
+    bool is_array;   /* of JSON: each row but the first begins with a comma */
+    bool is_aligned; /* of books over time as CSV: a table for people */
 };
 
+struct book_out;
 struct export;
 
 /* Reads the options of a request, and borrows its columns. Returns 0 or -EINVAL. */
@@ -64,6 +66,7 @@ int export_vectors(struct export *x, const struct event_vectors *events);
 int export_count(struct export *x, const sluice_v1_QueryCount *count,
                  const char *(*type_name)(unsigned type));
 int export_bars(struct export *x, const struct bar_out *bar, uint32_t n);
+int export_book(struct export *x, const struct book_out *book);
 /* Before export_end(): a Parquet or Arrow file names in its metadata what the answer may lack, so
  * that the warning stays with the data. */
 void export_note_end(struct export *x, const sluice_v1_QueryEnd *end);

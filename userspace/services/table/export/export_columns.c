@@ -11,6 +11,7 @@
 #include "event/event_view.h"
 #include "proto/event.pb.h"
 #include "table/columns/event_batch.h"
+#include "table/export/export_books.h"
 #include "table/export/export_marks.h"
 
 #define REFUSE(error, ...) text_refuse(error, EXPORT_ERROR_BYTES, __VA_ARGS__)
@@ -35,7 +36,8 @@ static void add_field(struct rows_columns *list, const struct schema_field *f, c
 
 static bool are_events(const sluice_v1_QueryRequest *r)
 {
-    return r->what != sluice_v1_QueryRequest_What_BARS && !rows_are_counts(r);
+    return r->what != sluice_v1_QueryRequest_What_BARS && !rows_are_counts(r) &&
+           !export_has_books(r);
 }
 
 static bool is_of_quote(enum event_column id)
@@ -85,6 +87,10 @@ static void list_all(struct rows_columns *ret, const sluice_v1_QueryRequest *r, 
     if (r->what == sluice_v1_QueryRequest_What_BARS) {
         for (unsigned i = 0, n = bar_columns(r, bar); i < n; i++)
             add(ret, i, bar[i]->name);
+    } else if (export_has_books(r)) {
+        for (unsigned i = 0; i < BOOK_COLUMNS; i++)
+            if (!is_text || book_columns[i].text_name != NULL)
+                add(ret, i, is_text ? book_columns[i].text_name : book_columns[i].name);
     } else if (rows_are_counts(r)) {
         if (rows_group_name(r) != NULL)
             add(ret, ROWS_COUNT_GROUP, rows_group_name(r));
@@ -138,9 +144,11 @@ static void choose_usual(struct rows_columns *ret, const sluice_v1_QueryRequest 
         r->types_count == 0 && r->market == sluice_v1_QueryRequest_Market_NO_MARKET;
     struct rows_columns all;
 
-    list_all(&all, r, false);
+    list_all(&all, r, export_has_books(r) && format == EXPORT_TEXT);
     for (unsigned i = 0; i < all.n; i++)
-        if (!are_events(r) || (format != EXPORT_TEXT && is_usual(all.at[i], r, format)))
+        if (export_has_books(r)
+                ? all.at[i] != BOOK_COLUMN_TIME_NS || format == EXPORT_PARQUET
+                : !are_events(r) || (format != EXPORT_TEXT && is_usual(all.at[i], r, format)))
             add(ret, all.at[i], all.name[i]);
     if (are_events(r) && has_all_types)
         ret->whole = *event_reading_schemas(ret->reading);

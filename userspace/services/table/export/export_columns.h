@@ -21,6 +21,11 @@ struct export_columns {
     char made[ROWS_COLUMNS_MAX][ROWS_PATH_BYTES]; /* the names of columns that have several parts */
 };
 
+static inline bool export_has_books(const sluice_v1_QueryRequest *r)
+{
+    return r->market == sluice_v1_QueryRequest_Market_BOOK_OVER_TIME;
+}
+
 /* For events as text without options->columns, none are chosen. */
 int export_columns_find(struct export_columns *ret, const struct export_options *options,
                         sluice_v1_QueryRequest *request, char error[EXPORT_ERROR_BYTES]);
