@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "audit/trail/list.h"
+#include "query/answer/following.h"
 #include "query/bars/options.h"
 #include "query/market/times_table.h"
 #include "serve/health/view_request.h"
@@ -33,6 +34,9 @@ static void check_query(const sluice_v1_QueryRequest *q, enum http_format format
     assert(q->symbols_count <= 32 && q->sources_count <= 16 && q->types_count <= 32);
     for (pb_size_t i = 0; i < q->types_count; i++)
         assert(q->types[i] > 0 && q->types[i] < 128);
+    assert(!q->follow || format == FORMAT_NDJSON || format == FORMAT_ARROW);
+    /* This reads the position. */
+    assert(following_check(q) != NULL || q->follow_after[0] == '\0' || q->follow);
     assert(memchr(q->pattern, '\0', sizeof q->pattern) != NULL);
 }
 

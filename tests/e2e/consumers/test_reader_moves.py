@@ -1,5 +1,5 @@
-"""test_reader_moves.py - `sluice tail` and the Python package leave a silent or cut-off node, and get each event once.
-"""
+"""test_reader_moves.py - `sluice tail`, `sluice query --follow` and the Python package leave a silent or cut-off node,
+and get each event once."""
 import base64
 import json
 import os
@@ -70,6 +70,22 @@ def start_readers(four: Cluster, source: str) -> list[Reader]:
             Reader(source + "-python", sys.executable, "-B", "-c", PROGRAM, addresses, source)]
 
 
+class Follower(Reader):
+    """A query prints ids as text, and has no end."""
+
+    def __init__(self, source: str) -> None:
+        super().__init__(source + "-query", TAIL[0], "query", "--follow", "--json", "--profile", str(PROFILE),
+                         "--source", source)
+
+    def ids(self) -> str:
+        return "".join(json.loads(line)["id"] for line in self.out.read_text().split("\n")[:-1])
+
+    def has_moved(self, why: str) -> None:
+        wait_until(lambda: self.ids() == "abcde", "the query has all events")
+        assert why in self.err.read_text()
+        self.process.kill()
+
+
 def wait_for_a_name_until_stale(node: Node) -> None:
     """Without a leader, a named reader gets only heartbeats, and keeps its connection."""
     with Stream(node.port, hello=False) as s:
@@ -102,8 +118,9 @@ def test_python_leaves_dead_addresses_early(monkeypatch: pytest.MonkeyPatch, dea
 def test_readers_leave_a_silent_node(four: Cluster) -> None:
     send(four.lead(four[3]), "silent", "ab")
     readers = start_readers(four, "silent")
+    follower = Follower("silent")
     local = Reader("local", *TAIL, "--socket", four[3].socket, "--source", "silent")
-    wait_until(lambda: all(r.ids() == "ab" for r in [*readers, local]), "all have the first events")
+    wait_until(lambda: all(r.ids() == "ab" for r in [*readers, local, follower]), "all have the first events")
     four[3].pause()
     send(four[1], "silent", "cde")
     for reader in readers:
@@ -111,6 +128,7 @@ def test_readers_leave_a_silent_node(four: Cluster) -> None:
     local.ends(3, "ab")
     after = local.err.read_text().split("--after ")[1].strip()
     Reader("rest", *TAIL[:3], "--socket", four[1].socket, "--after", after, "--count", "3").ends(0, "cde")
+    follower.has_moved("keeps trying")
     four[3].resume()
 
 
@@ -118,12 +136,13 @@ def test_readers_leave_a_cut_off_node(four: Cluster) -> None:
     """Node 3 is removed from the cluster, so it hears no leader."""
     four.together()
     send(four.lead(four[3]), "stale", "ab")
-    readers = start_readers(four, "stale")
-    wait_until(lambda: all(r.ids() == "ab" for r in readers), "both have the first events")
+    readers, follower = start_readers(four, "stale"), Follower("stale")
+    wait_until(lambda: all(r.ids() == "ab" for r in [*readers, follower]), "all have the first events")
     four.lead(four[1]).insist("cluster", "remove", "3", "--yes")
     send(four[1], "stale", "cde")
     wait_for_a_name_until_stale(four[3])
     with pytest.raises(sluice.UnavailableError, match="reaches no leader"):
         list(sluice.Client("127.0.0.1:%d" % four[3].port, retry=0).subscribe("impatient"))
+    follower.has_moved("this node is behind its cluster")
     for reader in readers:
         reader.ends(0, "abcd")

@@ -152,8 +152,8 @@ const struct config_key config_keys[] = {
       "ADDRESS:PORT (usually port 7402) for `sluice` on other machines, over TLS only. An admin's "
       "certificate allows everything, a reader's allows reading. Empty: off." },
     { "admin.connections_max", TYPE_NUMBER, AT(admin.connections_max), 1, 1024, "16",
-      "How many `sluice tail` can follow the log at one time, half of them over TLS. Other "
-      "commands do not count." },
+      "How many `sluice tail` and `sluice query` can follow the log at one time, half of them over "
+      "TLS. Other commands do not count." },
 
     { "ingest.workers", TYPE_NUMBER, AT(ingest.workers), 0, CONFIG_WORKERS_MAX, "1",
       "Threads that receive events. 0: half of the cores, at least 1." },

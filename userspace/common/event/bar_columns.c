@@ -11,7 +11,7 @@
 #define PRICE(member, flag)                                                                        \
 #member, BAR_PRICE, offsetof(struct bar_out, member), offsetof(struct bar_out, flag)
 
-enum { COMMON = 6, VOLUME = COMMON, TRADES, VWAP, QUOTES };
+enum { COMMON = 6, VOLUME = COMMON, TRADES, VWAP, QUOTES, STATE };
 
 static const struct bar_column columns[] = {
     { "time", .kind = BAR_TIME },
@@ -24,18 +24,32 @@ static const struct bar_column columns[] = {
     [TRADES] = { "trades", .kind = BAR_COUNT },
     [VWAP] = { PRICE(vwap, has_vwap), true },
     [QUOTES] = { "quotes", .kind = BAR_COUNT },
+    [STATE] = { "state", .kind = BAR_STATE },
 };
 
 unsigned bar_columns(const sluice_v1_QueryRequest *r, const struct bar_column *ret[BAR_COLUMNS_MAX])
 {
-    const unsigned n = r->bar_vwap ? VWAP + 1 : TRADES + 1;
+    const bool of_trades = r->bar_price == sluice_v1_QueryRequest_Price_TRADED;
+    unsigned n = 0;
 
-    for (unsigned i = 0; i < n; i++)
-        ret[i] = &columns[i];
-    if (r->bar_price == sluice_v1_QueryRequest_Price_TRADED)
-        return n;
-    ret[COMMON] = &columns[QUOTES];
-    return COMMON + 1;
+    for (; n < COMMON; n++)
+        ret[n] = &columns[n];
+    ret[n++] = &columns[of_trades ? VOLUME : QUOTES];
+    if (of_trades)
+        ret[n++] = &columns[TRADES];
+    if (r->follow) /* before `vwap`, which the choice of columns may add later */
+        ret[n++] = &columns[STATE];
+    if (of_trades && r->bar_vwap)
+        ret[n++] = &columns[VWAP];
+    return n;
+}
+
+const char *bar_state_name(enum bar_state state)
+{
+    static const char *const name[] = { "closed", "open", "revised", "removed" };
+
+    assert(state <= BAR_REMOVED);
+    return name[state];
 }
 
 size_t bar_column_text(char ret[BAR_CELL_BYTES], const struct bar_column *c,
@@ -51,6 +65,8 @@ size_t bar_column_text(char ret[BAR_CELL_BYTES], const struct bar_column *c,
         end = time_form_put_period(ret, times, bar->time_ns, r->bar_seconds % 60 != 0);
     else if (c->kind == BAR_TEXT)
         end = mempcpy(ret, bar->symbol, bar->symbol_bytes);
+    else if (c->kind == BAR_STATE)
+        end = stpcpy(ret, bar_state_name(bar->state));
     else if (c->kind == BAR_COUNT)
         end = digits_put_scaled(ret, bar->trades, 0);
     else if (c->kind == BAR_VOLUME && bar->has_volume)
@@ -123,11 +139,13 @@ int bar_from_message(struct bar_out *ret, const sluice_v1_QueryBar *message)
                            .has_open_close = message->open[0] != '\0',
                            .has_high_low = message->high[0] != '\0',
                            .has_volume = message->volume[0] != '\0',
-                           .has_vwap = message->vwap[0] != '\0' };
+                           .has_vwap = message->vwap[0] != '\0',
+                           .state = (enum bar_state)message->state };
 
-    if (!read_price(&bar.open, message->open) || !read_price(&bar.high, message->high) ||
-        !read_price(&bar.low, message->low) || !read_price(&bar.close, message->close) ||
-        !read_price(&bar.vwap, message->vwap) || !read_sum(&bar.volume, message->volume))
+    if (message->state > BAR_REMOVED || !read_price(&bar.open, message->open) ||
+        !read_price(&bar.high, message->high) || !read_price(&bar.low, message->low) ||
+        !read_price(&bar.close, message->close) || !read_price(&bar.vwap, message->vwap) ||
+        !read_sum(&bar.volume, message->volume))
         return -EBADMSG;
     *ret = bar;
     return 0;

@@ -10,12 +10,12 @@
 #include "event/time_form.h"
 #include "proto/admin.pb.h"
 
-#define BAR_COLUMNS_MAX 9u
+#define BAR_COLUMNS_MAX 10u
 #define BAR_CELL_BYTES  (BAR_SYMBOL_BYTES_MAX + 1)
 
 struct bar_column {
     const char *name;
-    enum { BAR_TIME, BAR_TEXT, BAR_PRICE, BAR_VOLUME, BAR_COUNT } kind;
+    enum { BAR_TIME, BAR_TEXT, BAR_PRICE, BAR_VOLUME, BAR_COUNT, BAR_STATE } kind;
     size_t value_at, flag_at; /* of a price, in struct bar_out */
     bool is_quotient;         /* it has been rounded, so it may be rounded further */
 };
@@ -33,12 +33,14 @@ static inline const __int128 *bar_column_price(const struct bar_column *c,
     return *(const bool *)(base + c->flag_at) ? (const void *)(base + c->value_at) : NULL;
 }
 
+const char *bar_state_name(enum bar_state state);
+
 /* Writes the cell as text, which is empty for a decimal without a value. Returns its length. */
 size_t bar_column_text(char ret[BAR_CELL_BYTES], const struct bar_column *c,
                        const sluice_v1_QueryRequest *r, const struct bar_out *bar,
                        enum time_form times);
 
-void bar_to_message(sluice_v1_QueryBar *ret, const struct bar_out *bar);
+void bar_to_message(sluice_v1_QueryBar *ret, const struct bar_out *bar); /* without its state */
 /* The bar borrows the message's symbol. Returns 0 or -EBADMSG. */
 int bar_from_message(struct bar_out *ret, const sluice_v1_QueryBar *message);
 

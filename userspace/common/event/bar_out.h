@@ -11,6 +11,9 @@
 
 #define BAR_SYMBOL_BYTES_MAX 80u
 
+/* In a query that follows: docs/read/follow.md. */
+enum bar_state : uint8_t { BAR_CLOSED, BAR_OPEN, BAR_REVISED, BAR_REMOVED };
+
 struct bar_out {
     __int128 open, high, low, close, vwap; /* of 10^-18 */
     struct decimal_sum volume;
@@ -19,6 +22,7 @@ struct bar_out {
     const char *symbol; /* not terminated */
     uint32_t symbol_bytes;
     bool has_open_close, has_high_low, has_volume, has_vwap;
+    enum bar_state state; /* only set in a query that follows */
 };
 
 #endif

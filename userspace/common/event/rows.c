@@ -477,7 +477,8 @@ int rows_bar(struct rows *r, const sluice_v1_QueryRequest *request, const struct
         const struct bar_column *c = all[r->columns.at[i]];
 
         add_cell(r, i, made, bar_column_text(made, c, request, bar, times),
-                 c->kind == BAR_TIME ? times == TIME_FORM_MS : c->kind != BAR_TEXT);
+                 c->kind == BAR_TIME ? times == TIME_FORM_MS
+                                     : c->kind != BAR_TEXT && c->kind != BAR_STATE);
     }
     return end_row(r, begin, 0);
 }

@@ -55,13 +55,14 @@ static void wait_for_work(struct loop *l)
     unsigned n = 1;
 
     l->poll[0] = (struct pollfd){ .fd = l->wake.fd, .events = POLLIN };
+    l->wait_ms = l->n > 0 ? TURN_MS : kind->idle_ms;
     for (unsigned i = 0; i < l->n; i++)
         n += kind->waits_for(l->config.arg, l->connection[i], l->poll + n);
     if (kind->server_waits_for != NULL)
         n += kind->server_waits_for(l->config.arg, l->poll + n);
     assert(n <= 1 + l->config.connections_max + l->config.more_fds_max);
     wake_prepare(&l->wake);
-    (void)poll(l->poll, n, is_due(l) ? 0 : l->n > 0 ? TURN_MS : kind->idle_ms);
+    (void)poll(l->poll, n, is_due(l) ? 0 : l->wait_ms);
     wake_done(&l->wake);
     if (l->poll[0].revents != 0)
         wake_drain(&l->wake);

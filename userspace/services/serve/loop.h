@@ -52,6 +52,7 @@ struct loop {
     void **given;      /* the same, with the thread's lock: not seen by the thread yet */
     unsigned n, given_n;
     struct pollfd *poll;
+    int wait_ms; /* of the next poll(); waits_for() may lower it */
 };
 
 /* l begins as zeros. Copies config. Returns 0 or a negative errno. */

@@ -53,8 +53,10 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
         "only the first N events, groups or bars") \
     ROW(EVENTS, "order", "ORDER", FLAG_CHOICE(order, "oldest|newest|log"), \
         "oldest (default), newest, or log: the order of the log") \
-    ROW(EVENTS | SUBSCRIBE, "after", "ID", FLAG_TEXT(after), \
-        "continue after the event with this id") \
+    ROW(EVENTS | BARS | SUBSCRIBE, "after", "ID", FLAG_TEXT(after), \
+        "continue after the event with this id; with --follow, after a position") \
+    ROW(EVENTS | BARS, "follow", NULL, FLAG_BOOL(request.follow), \
+        "after the stored events or bars, go on with new ones (docs/read/follow.md)") \
     ROW(EVENTS, "count", NULL, FLAG_SET(request.what, sluice_v1_QueryRequest_What_COUNT), \
         "only the number of events") \
     ROW(EVENTS, "group-by", "WHAT", \

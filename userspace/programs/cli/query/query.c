@@ -30,6 +30,7 @@ static const char examples[] =
     "  sluice query --from yesterday --group-by symbol --limit 10\n"
     "  sluice query --symbol AAPL --from 9:30 --bars 5m --format csv\n"
     "  sluice query --symbol AAPL --from 9:30 --bars 1m --format chart\n"
+    "  sluice query --symbol AAPL --from 9:30 --bars 1m --follow\n"
     "  sluice query --type trade --from yesterday --format parquet > trades.parquet\n"
     "  sluice query --symbol IBM --bars 1d --session regular --conditions cta --vwap\n"
     "  sluice query --symbol AAPL --offsets -1s,0,1s,1m --columns time,price,mid\n"
@@ -162,7 +163,7 @@ static bool is_export(const struct query_options *o)
     const bool is_for_programs = (o->format != QUERY_TABLE && o->format != QUERY_CHART) ||
                                  o->common.json || o->shape != EVENT_SHAPE_FLAT;
 
-    return o->format == QUERY_PARQUET || o->format == QUERY_ARROW ||
+    return o->format == QUERY_PARQUET || o->format == QUERY_ARROW || o->request.follow ||
            (is_for_programs && (o->request.what == sluice_v1_QueryRequest_What_EVENTS ||
                                 o->request.what == sluice_v1_QueryRequest_What_BARS));
 }

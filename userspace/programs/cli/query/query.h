@@ -60,6 +60,12 @@ int query_local(struct query_options *o);
 /* query_node.c: for a running node. */
 int query_node(struct query_options *o);
 
+/* query_follow.c: checks the options that --follow excludes, and takes --after. */
+int query_follow_options(struct query_options *o);
+/* Asks until the query cannot go on, and passes each row's response to take(). Changes `ask`. */
+int query_follow(const struct query_options *o, struct admin_request *ask, cli_take take,
+                 void *arg);
+
 struct query_doubt {
     uint64_t log_epoch; /* the present one; 0: it is not known */
     char warning[sizeof((sluice_v1_QueryEnd *)0)->warning]; /* "": the position is in no doubt */

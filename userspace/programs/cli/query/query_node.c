@@ -131,10 +131,11 @@ static int on_response(void *arg, const struct admin_response *response)
     return r->result == 0 ? CLI_OK : CLI_REFUSED; /* query_node() looks at the result */
 }
 
-/* The days of a zone that the user has named are checked here, so such bars come as rows. */
+/* The days of a zone that the user has named are checked here, so such bars come as rows. So does
+ * an answer that follows, which may have several connections. */
 static bool wants_file(const struct query_options *o)
 {
-    return o->export != NULL && o->event == NULL &&
+    return o->export != NULL && o->event == NULL && !o->request.follow &&
            (o->bar_zone == NULL || o->request.bar_zone_is_default);
 }
 
@@ -179,7 +180,8 @@ int query_node(struct query_options *o)
         return rc;
     ask = cli_alloc(sizeof *ask);
     make_request(ask, o);
-    rc = cli_answers(&o->common, ask, on_response, &r);
+    rc = o->request.follow ? query_follow(o, ask, on_response, &r)
+                           : cli_answers(&o->common, ask, on_response, &r);
     free(ask);
     event_copy_fini(&r.quote);
     if (r.result == -EDOM)

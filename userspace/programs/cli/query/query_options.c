@@ -20,6 +20,7 @@
 #include "cli/files/schema_dir.h"
 #include "cli/files/zone_dir.h"
 #include "config/settings/settings.h"
+#include "query/answer/following.h"
 #include "query/market/market.h"
 #include "query/market/times_table.h"
 #include "store/event_out.h"
@@ -312,6 +313,8 @@ int query_options_end(struct query_options *o)
         return cli_usage("--verbatim is for --format csv");
     if (o->verbatim)
         o->format = QUERY_CSV_VERBATIM;
+    if (r->follow && (rc = query_follow_options(o)) != CLI_OK)
+        return rc;
     if (!events && (o->after != NULL || r->newest_first || r->log_order))
         return cli_usage("--after and --order are for events, not for counts and bars");
     if (o->after != NULL && ingestion_id_parse(&id, o->after) < 0)
@@ -342,5 +345,7 @@ int query_options_end(struct query_options *o)
         rc = query_bars_end(o);
     if (rc == CLI_OK && market_check(r) != NULL)
         rc = cli_usage("%s", market_check(r));
+    if (rc == CLI_OK && following_check(r) != NULL)
+        rc = cli_usage("%s", following_check(r));
     return rc == CLI_OK ? where_read(o->where, r->pattern, sizeof r->pattern) : rc;
 }

@@ -72,11 +72,9 @@ static int refuse_missing(const struct asking *a, const char *what, uint64_t ind
     return -ENOENT;
 }
 
-static int take_names(struct asking *a, char error[ANSWER_ERROR_BYTES])
+int query_take_names(struct query *q, const sluice_v1_QueryRequest *r,
+                     const struct watch_list *watch, char error[ANSWER_ERROR_BYTES])
 {
-    const sluice_v1_QueryRequest *r = a->request;
-    struct query *q = &a->query;
-
     static_assert(sizeof r->symbols / sizeof r->symbols[0] <= QUERY_NAMES_MAX &&
                       sizeof r->sources / sizeof r->sources[0] <= QUERY_NAMES_MAX &&
                       sizeof r->types / sizeof r->types[0] <= QUERY_NAMES_MAX,
@@ -89,8 +87,8 @@ static int take_names(struct asking *a, char error[ANSWER_ERROR_BYTES])
         if (!known)
             snprintf(q->symbol[q->symbols++].text, sizeof q->symbol[0].text, "%s", r->symbols[i]);
     }
-    if (a->from->watch != NULL && a->from->watch->n > 0)
-        query_watch(q, a->from->watch);
+    if (watch != NULL && watch->n > 0)
+        query_watch(q, watch);
     for (pb_size_t i = 0; i < r->sources_count; i++)
         snprintf(q->source[q->sources++].text, sizeof q->source[0].text, "%s", r->sources[i]);
     for (pb_size_t i = 0; i < r->types_count; i++) {
@@ -301,7 +299,8 @@ static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
     if (r->as_of_index != 0 && r->as_of_index < q->last)
         q->last = r->as_of_index;
     e = r->as_of_ns != 0 ? take_as_of_time(a, error) : 0;
-    return e ?: take_names(a, error) ?: take_group_field(a, error) ?: take_pattern(a, error);
+    e = e ?: query_take_names(q, r, a->from->watch, error);
+    return e ?: take_group_field(a, error) ?: take_pattern(a, error);
 }
 
 static int is_asked_withdrawn(void *arg, const struct event_out *event)

@@ -69,6 +69,11 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
                  const struct answer_sink *sink, struct query_result *ret,
                  char error[ANSWER_ERROR_BYTES]);
 
+/* Gives the query the request's symbols, sources and types. It borrows `watch`, which may be NULL.
+ * Returns as query_answer(). */
+int query_take_names(struct query *q, const sluice_v1_QueryRequest *r,
+                     const struct watch_list *watch, char error[ANSWER_ERROR_BYTES]);
+
 /* Gives the request the range that its bars were made of, so that its gaps can be counted. */
 void query_take_range(sluice_v1_QueryRequest *request, const struct query_result *result);
 

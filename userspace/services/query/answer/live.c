@@ -140,7 +140,7 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
     log->expiry(log->arg, &expiry);
     if (!q->has_begun)
         q->expiry = expiry;
-    expiry.withdrawn = q->expiry.withdrawn;
+    expiry.withdrawn = q->withdrawn != NULL ? *q->withdrawn : q->expiry.withdrawn;
     if (!q->request.log_order) { /* a replay is told what has expired in front of it */
         memcpy(expiry.since_ns, q->expiry.since_ns, sizeof expiry.since_ns);
         expiry.since_ns_max = q->expiry.since_ns_max;
@@ -421,14 +421,22 @@ uint32_t live_query_gaps(const struct live_query *q)
     return MAX(gaps, q->end.gaps); /* books also need the time since their snapshots */
 }
 
-void live_query_fini(struct live_query *q)
+void live_query_rest(struct live_query *q)
 {
     market_free(q->market);
     bars_free(q->bars);
     standing_fini(&q->standing);
     overlaps_free(q->overlaps);
-    q->overlaps = NULL;
     scans_close(q->scans);
+    q->market = NULL;
+    q->bars = NULL;
+    q->overlaps = NULL;
+    q->scans = NULL;
+}
+
+void live_query_fini(struct live_query *q)
+{
+    live_query_rest(q);
     watch_list_fini(&q->watch);
     buffer_fini(&q->times);
 }

@@ -51,6 +51,8 @@ struct live_query {
     struct bars *bars;      /* of an answer with bars */
     uint64_t history;       /* of the log that has end.last_index */
     struct expiry expiry;   /* as the first slice has found it */
+    /* If not NULL, this list counts in place of the node's withdrawals. */
+    const struct withdrawn *const *withdrawn;
     const struct tiers_hole *hole;  /* that a slice has left out, or NULL */
     bool has_advanced;              /* the request's `after` has moved */
     struct query_cursor cursor;     /* of the first slice, until that is checked */
@@ -124,6 +126,8 @@ void live_query_refuse_memory(struct live_query *q);
 /* The open and accepted gaps that the answer warns of, after its first slice. */
 uint32_t live_query_gaps(const struct live_query *q);
 
+/* After the last slice: frees the state of its slices, and keeps the request and the watch list. */
+void live_query_rest(struct live_query *q);
 void live_query_fini(struct live_query *q);
 
 /* Reads the event at that index and slot, and its record's epoch. It is borrowed from the buffer or

@@ -175,6 +175,18 @@ static void drop(struct admin *a, unsigned i)
  * take long. And a connection that has asked for nothing gives its place to the next one.
  */
 
+static bool follows(const struct admin_connection *c)
+{
+    return (c->tail.on && c->tail.follow) || query_follows(c);
+}
+
+/* Ends the tail or the query that follows. */
+static void stop_reading(struct admin_connection *c)
+{
+    c->tail.on = false;
+    query_leave(c);
+}
+
 /* Counts the connections of one kind that read the log. follow: only those that follow it. */
 static unsigned tails_of(const struct admin *a, bool remote, bool reader, bool follow)
 {
@@ -183,16 +195,17 @@ static unsigned tails_of(const struct admin *a, bool remote, bool reader, bool f
     for (unsigned i = 0; i < a->connections; i++) {
         const struct admin_connection *c = a->connection[i];
 
-        n += c->tail.on && (c->tail.follow || !follow) && (c->tls != NULL || !remote) &&
+        n += (follows(c) || (c->tail.on && !follow)) && (c->tls != NULL || !remote) &&
              (c->role == CERTIFICATE_READER || !reader);
     }
     return n;
 }
 
-/* Is there a place for c, which has just begun a tail? Readers leave one place to an admin. */
+/* Is there a place for c, which has just begun a tail, or a query that follows? Readers leave one
+ * place to an admin. */
 static void limit_tails(struct admin *a, struct admin_connection *c)
 {
-    const bool follow = c->tail.follow;
+    const bool follow = follows(c);
     const unsigned more = follow ? 0 : TAILS_THAT_END;
     const unsigned readers = remote_max(a) > 1 ? remote_max(a) - 1 : 1;
     const struct {
@@ -211,7 +224,7 @@ static void limit_tails(struct admin *a, struct admin_connection *c)
     for (unsigned i = 0; i < sizeof limit / sizeof *limit; i++) {
         if (!limit[i].applies || limit[i].there <= limit[i].max)
             continue;
-        c->tail.on = false;
+        stop_reading(c);
         connection_fail(
             c, EBUSY, false,
             "%u %s read the log already, and no more may (admin.connections_max); other "
@@ -393,7 +406,7 @@ static bool is_pending(const struct admin_connection *c)
 static int connection_turn(struct admin *a, struct admin_connection *c, short revents,
                            uint64_t now_ns)
 {
-    bool tailed = c->tail.on;
+    bool tailed = c->tail.on || follows(c);
     int n = 0, work;
 
     if (!connection_is_known(c) && revents != 0) {
@@ -414,7 +427,7 @@ static int connection_turn(struct admin *a, struct admin_connection *c, short re
         c->broken = true;
     }
     work = connection_work(&a->answerer, c, now_ns);
-    if (c->tail.on && !tailed)
+    if ((c->tail.on || follows(c)) && !tailed)
         limit_tails(a, c);
     if (work > 0 && !c->tap.on)
         c->since_ns = now_ns;
@@ -433,7 +446,7 @@ static void watch_update(struct admin *a)
     unsigned i;
 
     for (i = 0; i < a->connections; i++)
-        follow |= a->connection[i]->tail.on && a->connection[i]->tail.follow;
+        follow |= follows(a->connection[i]);
     if (follow && !a->watching)
         a->watching = s->watch(s->arg, &a->wake) == 0;
     else if (!follow && a->watching) {
@@ -444,9 +457,9 @@ static void watch_update(struct admin *a)
     for (i = 0; follow && !a->watching && i < a->connections; i++) {
         struct admin_connection *c = a->connection[i];
 
-        if (!c->tail.on || !c->tail.follow)
+        if (!follows(c))
             continue;
-        c->tail.on = false;
+        stop_reading(c);
         connection_fail(c, EBUSY, false, "the log has too many followers");
     }
 }
@@ -468,6 +481,8 @@ static int wait_ms(const struct admin *a, int timeout_ms, uint64_t now_ns)
         until = deadline < until ? deadline : until;
         if (query_progress_due_ns(a->connection[i]) < until)
             until = query_progress_due_ns(a->connection[i]);
+        if (query_turn_ns(a->connection[i]) > now_ns && query_turn_ns(a->connection[i]) < until)
+            until = query_turn_ns(a->connection[i]);
         if (a->connection[i]->tap.on && a->connection[i]->tap.next_ns < until)
             until = a->connection[i]->tap.next_ns;
         if (tail->on && tail->look_ns > now_ns && tail->look_ns < until)

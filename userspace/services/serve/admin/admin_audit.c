@@ -199,6 +199,8 @@ static void describe_query(struct audit_note *n, const struct admin_request *r)
         add(n, " --symbol %s", r->query.symbols[i]);
     if (r->watch.n > 0)
         add(n, " of %u symbols", r->watch.n);
+    if (r->query.follow)
+        add(n, " --follow");
     if (r->query.withdrawal != 0)
         add(n, " --withdrawal %" PRIu32, r->query.withdrawal);
 }

@@ -319,7 +319,7 @@ bool connection_runnable(const struct admin_connection *c, const struct record_s
     if (c->operation != NULL)
         return operation_has_ended(c);
     if (c->query != NULL)
-        return query_runnable(c);
+        return query_runnable(c, now_ns);
     if (c->tail.on)
         return tail_is_due(c, log, now_ns);
     return request_find(c, &head, &body) != -EAGAIN;

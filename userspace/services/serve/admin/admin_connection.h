@@ -212,7 +212,10 @@ void query_take_lists(struct admin_connection *c, struct admin_request *request)
 void query_begin_get(struct admin_answerer *a, struct admin_connection *c,
                      const struct live_get *get);
 /* Would query_work() do anything now? */
-bool query_runnable(const struct admin_connection *c);
+bool query_runnable(const struct admin_connection *c, uint64_t now_ns);
+/* Has c a query that follows? Such a query is runnable after commits, and at query_turn_ns(). */
+bool query_follows(const struct admin_connection *c);
+uint64_t query_turn_ns(const struct admin_connection *c);
 /* When query_work() sends the next QueryProgress; monotonic. UINT64_MAX: none is pending. */
 uint64_t query_progress_due_ns(const struct admin_connection *c);
 int query_work(struct admin_connection *c, uint64_t now_ns);

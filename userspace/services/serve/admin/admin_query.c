@@ -20,6 +20,7 @@
 #include "base/job/pool.h"
 #include "base/thread/step_back.h"
 #include "event/bar_columns.h"
+#include "query/answer/following.h"
 #include "query/engine/keep_up.h"
 #include "serve/relay.h"
 #include "table/export/export.h"
@@ -34,6 +35,8 @@ struct admin_query {
     struct task task; /* first: this is what task.h frees */
     const struct admin_source *source;
     struct live_query query;
+    struct following *following; /* NULL: the query does not follow */
+    bool is_live, has_last_mark;
     struct relay relay;
     struct export *export;                       /* NULL: each row is a response */
     bool has_head;                               /* the export has begun its file */
@@ -106,6 +109,7 @@ static int on_bar(void *arg, const struct bar_out *bar, uint32_t n)
 
     for (uint32_t i = 0; e == 0 && i < n; i++) {
         bar_to_message(&message, &bar[i]);
+        message.state = q->following != NULL ? bar[i].state : 0;
         e = put(q, ADMIN_BODY_QUERY_BAR, sluice_v1_QueryBar_fields, &message);
     }
     return e ?: relay_pass(&q->relay);
@@ -216,7 +220,12 @@ static void make_slice(struct admin_query *q)
     q->query.gaps = q->source->gaps;
     q->query.counts_withdrawn = true;
     q->query.bars_setting = q->source->bars_setting;
-    live_query_slice(&q->query, &q->source->log, q->source->parts, &q->task.stop, &sink);
+    if (q->following != NULL)
+        following_slice(q->following, &q->source->log, q->source->parts, &q->task.stop, &sink);
+    else
+        live_query_slice(&q->query, &q->source->log, q->source->parts, &q->task.stop, &sink);
+    if (q->is_live)
+        return;
     if (!q->query.more)
         q->query.end.lag_ns = q->source->lag_ns(q->source->arg);
     if (!q->query.more)
@@ -245,6 +254,7 @@ static void query_free(struct task *t)
 {
     struct admin_query *q = (struct admin_query *)t;
 
+    following_close(q->following);
     live_query_fini(&q->query);
     export_close(q->export);
     relay_fini(&q->relay);
@@ -304,12 +314,26 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
     }
     q->query.more = true;
     c->query = q;
-    if (request->has_output) {
+    if (request->follow && (request->has_output || following_open(&q->following, &q->query) < 0)) {
+        connection_fail(c, EINVAL, false, "%s",
+                        request->has_output ? "follow takes no output" : q->query.error);
+        query_leave(c);
+    } else if (request->has_output) {
         open_export(c);
     } else if (marks_are_wanted(&q->query.request)) {
         connection_fail(c, EINVAL, false, "quotes at offsets need an output");
         query_leave(c);
     }
+}
+
+bool query_follows(const struct admin_connection *c)
+{
+    return c->query != NULL && c->query->following != NULL;
+}
+
+uint64_t query_turn_ns(const struct admin_connection *c)
+{
+    return query_follows(c) ? following_turn_ns(c->query->following) : UINT64_MAX;
 }
 
 void query_take_lists(struct admin_connection *c, struct admin_request *request)
@@ -333,13 +357,35 @@ void query_begin_get(struct admin_answerer *a, struct admin_connection *c,
     c->query->query.get = *get;
 }
 
-bool query_runnable(const struct admin_connection *c)
+bool query_runnable(const struct admin_connection *c, uint64_t now_ns)
 {
     const struct admin_query *q = c->query;
 
-    return relay_is_busy(&q->relay) ||
-           (!task_runs(&q->task) &&
-            (q->relay.rows.bytes > 0 || !q->query.more || task_may_start(&q->task)));
+    if (relay_is_busy(&q->relay) || task_runs(&q->task))
+        return relay_is_busy(&q->relay);
+    if (q->relay.rows.bytes > 0 || q->query.more)
+        return q->relay.rows.bytes > 0 || task_may_start(&q->task);
+    return q->following == NULL || q->has_last_mark ||
+           following_is_due(q->following, &q->source->log, now_ns);
+}
+
+/* Adds new events and marks to the rows. Each mark comes with the end of the history. After that
+ * end, the query holds memory of the budget only during a slice. */
+static void follow(struct admin_query *q)
+{
+    const struct answer_sink sink = sink_of(q);
+    sluice_v1_QueryEnd *end = &q->query.end;
+
+    relay_begin_slice(&q->relay, false);
+    if (following_turn(q->following, &q->source->log, &sink, &end->mark)) {
+        end->has_mark = true;
+        q->is_live |= end->mark.is_live;
+        q->has_last_mark = following_mark_ends(&end->mark) ||
+                           put(q, ADMIN_BODY_QUERY_END, sluice_v1_QueryEnd_fields, end) < 0;
+        q->query.more &= !q->has_last_mark;
+    }
+    if (q->is_live)
+        budget_release(&q->task.memory);
 }
 
 static void finish(struct admin_connection *c)
@@ -349,7 +395,11 @@ static void finish(struct admin_connection *c)
     live_query_check_after(q, &c->query->source->log); /* an empty slice may not be turned over */
     if (q->end.warning[0] == '\0' && q->has_unread_dates)
         snprintf(q->end.warning, sizeof q->end.warning, DATES_UNREAD_WARNING);
-    if (q->result < 0 && q->end.output_error[0] == '\0')
+    if (following_mark_ends(&q->end.mark))
+        connection_reply(c, true, ADMIN_BODY_QUERY_END, sluice_v1_QueryEnd_fields, &q->end);
+    else if (query_follows(c)) /* its mark has found no room */
+        connection_fail(c, EAGAIN, false, BUDGET_REFUSAL);
+    else if (q->result < 0 && q->end.output_error[0] == '\0')
         connection_fail(c, q->result == BUDGET_SHORT ? EAGAIN : -q->result, false, "%s",
                         q->error[0] != '\0' ? q->error : strerror(-q->result));
     else if (q->is_unconfirmed)
@@ -415,11 +465,13 @@ int query_work(struct admin_connection *c, uint64_t now_ns)
 
     if (query_progress_due_ns(c) <= now_ns)
         send_progress(c, now_ns);
-    if (!query_runnable(c))
+    if (!query_runnable(c, now_ns))
         return 0;
     relay_release(&q->relay);
     if (relay_is_idle(&q->relay)) {
         live_query_check_after(&q->query, &q->source->log);
+        if (q->following != NULL && !q->has_last_mark)
+            follow(q);
         relay_turn_over(&q->relay);
         begin_slice(q);
     }
@@ -427,7 +479,8 @@ int query_work(struct admin_connection *c, uint64_t now_ns)
     if (!connection_has_room(c))
         return 1; /* else the end goes along */
     relay_release(&q->relay);
-    if (relay_is_idle(&q->relay) && q->relay.rows.bytes == 0 && !q->query.more)
+    if (relay_is_idle(&q->relay) && q->relay.rows.bytes == 0 && !q->query.more &&
+        (q->following == NULL || q->has_last_mark))
         finish(c);
     return 1;
 }

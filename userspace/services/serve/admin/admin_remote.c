@@ -110,7 +110,8 @@ static void shut_out(struct admin_answerer *a, struct admin_connection *c, const
     report(c, for_log);
     tap_stop(a, c);
     c->tail.on = false;
-    connection_fail(c, EACCES, true, "%s", for_client);
+    connection_fail(c, EACCES, true, "%s", for_client); /* which copies a lent piece */
+    query_leave(c);
 }
 
 void remote_expire(struct admin_answerer *a, struct admin_connection *c)

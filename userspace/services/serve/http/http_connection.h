@@ -46,6 +46,7 @@ struct http_stream_kind {
 /* The first member of each stream. */
 struct http_stream {
     const struct http_stream_kind *kind;
+    uint64_t due_ns; /* monotonic: is_due() may become true then, without any wake; 0: never */
 };
 
 enum http_state {

@@ -5,9 +5,11 @@
 #include "serve/http/http_serve.h"
 
 #include <fcntl.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 
 #include "base/alloc.h"
+#include "base/clock.h"
 #include "cluster/cluster.h"
 #include "serve/http/route.h"
 #include "serve/loop.h"
@@ -112,9 +114,14 @@ static bool on_is_due(void *arg, const void *connection, uint64_t now_ns)
 
 static unsigned on_waits_for(void *arg, const void *connection, struct pollfd *ret)
 {
+    struct http_serve *s = arg;
     const struct http_connection *c = connection;
+    const uint64_t due_ns = c->stream != NULL ? c->stream->due_ns : 0;
+    const uint64_t now_ns = due_ns != 0 ? clock_monotonic_ns() : 0;
 
-    ((struct http_serve *)arg)->follows |= c->stream != NULL && c->stream->kind->is_endless;
+    if (due_ns > now_ns)
+        s->loop.wait_ms = (int)MIN((uint64_t)s->loop.wait_ms, (due_ns - now_ns) / NS_PER_MS + 1);
+    s->follows |= c->stream != NULL && c->stream->kind->is_endless;
     *ret = (struct pollfd){ .fd = c->fd, .events = http_connection_events(c) };
     return 1;
 }

@@ -243,6 +243,8 @@ static int read_after(struct reading *r, uint64_t *ret_log_epoch)
 {
     struct ingestion_id id = { 0 };
 
+    if (r->request.follow)
+        return COPY(r, "after", r->request.follow_after, r->after);
     if (r->after != NULL && position_parse(&id, ret_log_epoch, r->after) < 0)
         return REFUSE(r->error,
                       "after takes the ingestionId of the last event that you have, like 1-42-7");
@@ -470,6 +472,12 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct watch_list *ret_watch,
     if (e < 0)
         return e;
     *ret = r.request;
+    if (ret->follow && ret_output->format == FORMAT_JSON)
+        ret_output->format = FORMAT_NDJSON;
+    if (ret->follow && ret_output->format != FORMAT_NDJSON && ret_output->format != FORMAT_ARROW)
+        return REFUSE(error, "follow takes the format ndjson or arrow, which have room for marks");
+    if (ret->follow && ret_output->shape != EVENT_SHAPE_FLAT)
+        return REFUSE(error, "follow takes no shape, because such a row could look like a mark");
     events = ret->what == sluice_v1_QueryRequest_What_EVENTS;
     /* Only events as JSON can say that more follow. All other answers would be cut silently. */
     is_export = (events || route == ROUTE_BARS) && ret_output->format > FORMAT_JSON;
@@ -478,7 +486,7 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct watch_list *ret_watch,
     if (ret->timeout_ms == 0)
         ret->timeout_ms = (is_export && ret->limit == 0 ? TIMEOUT_S_MAX : TIMEOUT_S) * 1000;
     if (!events && (ret->after_index != 0 || ret->newest_first || ret->log_order))
-        return REFUSE(error, "after and order are for events, not for counts");
+        return REFUSE(error, "after and order are for events, not for counts and bars");
     if (ret_output->shape != EVENT_SHAPE_FLAT && (!events || ret_output->format > FORMAT_NDJSON))
         return REFUSE(error, "shape is for events as JSON");
     return 0;

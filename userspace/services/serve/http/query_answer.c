@@ -24,12 +24,14 @@
 #include "base/clock.h"
 #include "base/json/json_make.h"
 #include "base/text.h"
+#include "query/answer/following.h"
 #include "query/answer/unreplaced.h"
 #include "query/bars/warnings.h"
 #include "query/market/book_write.h"
 #include "query/market/market.h"
 #include "query/engine/keep_up.h"
 #include "serve/http/audit_answer.h"
+#include "serve/http/mark.h"
 #include "serve/relay.h"
 
 #define FULL_BYTES  (256u << 10)
@@ -44,6 +46,7 @@ struct query_stream {
     const struct admin_source *source;
     struct http_output output;
     struct live_query query;
+    struct following *following; /* NULL: the query does not follow */
     struct unreplaced_periods periods;
     struct export *export;
     struct relay relay;
@@ -57,6 +60,7 @@ struct query_stream {
     bool is_unread;      /* the parameters are read after the barrier, which covers their names */
     bool has_read_point; /* reach_read_point() has run, or is not needed */
     bool begun;
+    bool has_last_mark;
     bool has_told_misfits;  /* in a header */
     bool missed_read_point; /* the node could not meet the request's barrier or max-lag-s */
 };
@@ -89,7 +93,7 @@ static bool is_certain(const struct query_stream *q)
 /* A query that has given all rows beside a hole ends with an error. Text can do without that. */
 static void pass_hole(struct query_stream *q)
 {
-    if (q->query.lacks_only_hole && q->output.format < FORMAT_PARQUET)
+    if (q->query.lacks_only_hole && q->output.format < FORMAT_PARQUET && q->following == NULL)
         q->query.result = 0;
 }
 
@@ -180,16 +184,21 @@ static int find_event(struct query_stream *q)
     return q->query.result = e == -EINPROGRESS ? 0 : e;
 }
 
+static struct answer_sink sink_of(struct query_stream *q)
+{
+    q->type_name = q->source->log.type_names(q->source->log.arg);
+    return (struct answer_sink){ q,
+                                 on_event,
+                                 on_count,
+                                 on_bar,
+                                 task_goes_cold,
+                                 export_fields(q->export),
+                                 export_takes_vectors(q->export) ? on_vectors : NULL,
+                                 on_book };
+}
+
 static void make_slice(struct query_stream *q)
 {
-    const struct answer_sink sink = { q,
-                                      on_event,
-                                      on_count,
-                                      on_bar,
-                                      task_goes_cold,
-                                      export_fields(q->export),
-                                      export_takes_vectors(q->export) ? on_vectors : NULL,
-                                      on_book };
     const struct admin_source *ask = q->source;
     int e;
 
@@ -199,22 +208,26 @@ static void make_slice(struct query_stream *q)
     }
     if (q->query.is_get && q->query.get.awaited == 0 && find_event(q) < 0)
         return;
-    relay_begin_slice(&q->relay, q->begun); /* the first slice decides about the headers */
+    /* The first slice decides about the headers, and only a slice's end can have a mark. */
+    relay_begin_slice(&q->relay, q->begun && q->following == NULL);
     e = q->begun ? 0 : export_begin(q->export);
-    q->type_name = ask->log.type_names(ask->log.arg);
+    const struct answer_sink sink = sink_of(q);
+
     q->query.gaps = ask->gaps;
     q->query.counts_withdrawn = true;
     q->query.periods = &q->periods;
     q->query.bars_setting = ask->bars_setting;
     if (!q->query.is_get && !q->query.request.log_order)
         parts_watch(ask->parts);
-    if (e == 0)
+    if (e == 0 && q->following != NULL)
+        following_slice(q->following, &ask->log, ask->parts, &q->task.stop, &sink);
+    else if (e == 0)
         live_query_slice(&q->query, &ask->log, ask->parts, &q->task.stop, &sink);
     pass_hole(q);
     q->query.end.has_misfits |= export_has_misfits(q->export);
     if (!q->begun)
         q->query.end.gaps = live_query_gaps(&q->query);
-    if (e == 0 && q->query.result == 0 && !q->query.more) {
+    if (e == 0 && q->query.result == 0 && !q->query.more && q->following == NULL) {
         export_note_end(q->export, &q->query.end);
         e = export_end(q->export, is_complete(q));
     }
@@ -247,6 +260,7 @@ static void slice_free(struct task *t)
 {
     struct query_stream *q = (struct query_stream *)t;
 
+    following_close(q->following);
     live_query_fini(&q->query);
     export_close(q->export);
     relay_fini(&q->relay);
@@ -411,6 +425,7 @@ static bool begin(struct query_stream *q, struct http_connection *c)
     live_query_check_after(&q->query, &q->source->log);
     add_warning_headers(q, c);
     q->has_told_misfits = q->query.end.has_misfits;
+    http_add_header(c, "X-Accel-Buffering", q->following != NULL ? "no" : "");
     http_put_head(c, media_type(q->query.is_get ? FORMAT_JSON : q->output.format),
                   q->query.end.gaps);
     if (q->output.format == FORMAT_JSON)
@@ -574,6 +589,8 @@ static bool read_request(struct query_stream *q, struct http_connection *c)
         http_refuse(c, 400, "type takes " PARAMETERS_TYPES);
     else if (r->withdrawal != 0 && !http_role_check(c, &admin_rows[ADMIN_QUERY_WITHDRAWN]))
         http_refuse(c, c->access.status, "%s", c->access.error);
+    else if (r->follow && (q->query.result = following_open(&q->following, &q->query)) < 0)
+        refuse(q, c);
     else
         return open_export(q, c);
     return false;
@@ -582,7 +599,28 @@ static bool read_request(struct query_stream *q, struct http_connection *c)
 /* Does the next slice wait to be made? */
 static bool wants_task(const struct query_stream *q)
 {
-    return !q->has_slice && (!q->begun || (q->query.result == 0 && q->query.more));
+    return !q->has_slice && !q->has_last_mark &&
+           (!q->begun || (q->query.result == 0 && q->query.more));
+}
+
+static const struct http_stream_kind live_kind;
+
+/* Adds new events and marks to the rows. After its history, the query holds memory of the budget
+ * only during a slice, so its reader may be as slow as it likes. */
+static void follow(struct query_stream *q)
+{
+    const struct answer_sink sink = sink_of(q);
+    sluice_v1_QueryMark mark;
+
+    relay_begin_slice(&q->relay, false);
+    q->query.end.has_misfits |= export_has_misfits(q->export);
+    if (following_turn(q->following, &q->source->log, &sink, &mark)) {
+        q->has_last_mark = http_mark_write(q->export, &mark) < 0 || following_mark_ends(&mark);
+        q->stream.kind = mark.is_live ? &live_kind : q->stream.kind;
+    }
+    if (q->stream.kind == &live_kind)
+        budget_release(&q->task.memory);
+    q->stream.due_ns = following_turn_ns(q->following);
 }
 
 static void query_work(struct http_stream *s, struct http_connection *c, uint64_t now_ns)
@@ -593,7 +631,9 @@ static void query_work(struct http_stream *s, struct http_connection *c, uint64_
 
     (void)now_ns;
     relay_release(&q->relay);
-    if (q->has_slice && relay_is_idle(&q->relay)) {
+    if ((q->has_slice || (q->begun && q->following != NULL)) && relay_is_idle(&q->relay)) {
+        if (q->following != NULL && !q->has_last_mark)
+            follow(q);
         relay_turn_over(&q->relay);
         q->has_slice = false;
         if (q->is_unread && q->query.result == 0 ? !read_request(q, c) : !q->begun && !begin(q, c))
@@ -614,7 +654,11 @@ static void query_work(struct http_stream *s, struct http_connection *c, uint64_
     http_lend(c, piece, bytes);
     if (relay_left(&q->relay) > 0 || q->has_slice || wants_task(q))
         return;
-    if (q->query.result < 0)
+    if (q->has_last_mark)
+        http_end(c);
+    else if (q->following != NULL)
+        return;
+    else if (q->query.result < 0)
         http_abort(c);
     else
         finish(q, c);
@@ -624,9 +668,11 @@ static bool query_is_due(const struct http_stream *s, uint64_t now_ns)
 {
     const struct query_stream *q = of(s);
 
-    (void)now_ns;
-    return relay_is_busy(&q->relay) ||
-           (q->has_slice ? !task_runs(&q->task) : task_may_start(&q->task));
+    if (relay_is_busy(&q->relay) || q->has_slice)
+        return relay_is_busy(&q->relay) || !task_runs(&q->task);
+    return q->following == NULL || wants_task(q)
+               ? task_may_start(&q->task)
+               : following_is_due(q->following, &q->source->log, now_ns);
 }
 
 static void query_close(struct http_stream *s) { task_leave(&of(s)->task); }
@@ -635,6 +681,13 @@ static const struct http_stream_kind query_kind = {
     .work = query_work,
     .is_due = query_is_due,
     .close = query_close,
+};
+
+static const struct http_stream_kind live_kind = {
+    .work = query_work,
+    .is_due = query_is_due,
+    .close = query_close,
+    .is_endless = true,
 };
 
 /* Takes q. */

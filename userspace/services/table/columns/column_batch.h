@@ -44,8 +44,7 @@ struct column_batch {
 struct column_notes {
     unsigned n;
     struct {
-        const char *key; /* borrowed */
-        char value[24];
+        const char *key, *value; /* borrowed */
     } at[8];
 };
 

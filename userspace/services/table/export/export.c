@@ -56,6 +56,7 @@ struct export
     struct parquet *parquet;
     struct parquet_queue *queue; /* NULL: this thread encodes the row groups */
     struct column_notes notes;
+    char note_text[8][24]; /* their values */
     uint64_t rounded;
     char error[EXPORT_ERROR_BYTES];
 };
@@ -119,11 +120,10 @@ static struct column_sink sink_of(const struct export *x)
 
 static struct column describe(const struct export *x, unsigned at, const struct schema_field *group)
 {
-    static const enum column_type of_bar[] = { [BAR_TIME] = COLUMN_TIME,
-                                               [BAR_TEXT] = COLUMN_TEXT,
-                                               [BAR_PRICE] = COLUMN_DECIMAL,
-                                               [BAR_VOLUME] = COLUMN_DECIMAL,
-                                               [BAR_COUNT] = COLUMN_LONG };
+    static const enum column_type of_bar[] = {
+        [BAR_TIME] = COLUMN_TIME,      [BAR_TEXT] = COLUMN_TEXT,  [BAR_PRICE] = COLUMN_DECIMAL,
+        [BAR_VOLUME] = COLUMN_DECIMAL, [BAR_COUNT] = COLUMN_LONG, [BAR_STATE] = COLUMN_TEXT
+    };
     const sluice_v1_QueryRequest *r = x->request;
     struct column c = { .id = (int32_t)at + 1 };
 
@@ -369,8 +369,11 @@ static void add_note(struct export *x, const char *key, uint64_t value)
     if (value == 0)
         return;
     assert(notes->n < sizeof notes->at / sizeof *notes->at);
+    static_assert(sizeof notes->at / sizeof *notes->at == 8, "each has a text");
+    snprintf(x->note_text[notes->n], sizeof *x->note_text, "%" PRIu64, value);
     notes->at[notes->n].key = key;
-    snprintf(notes->at[notes->n++].value, sizeof notes->at->value, "%" PRIu64, value);
+    notes->at[notes->n].value = x->note_text[notes->n];
+    notes->n++;
 }
 
 void export_note_end(struct export *x, const sluice_v1_QueryEnd *end)
@@ -381,6 +384,16 @@ void export_note_end(struct export *x, const sluice_v1_QueryEnd *end)
     add_note(x, "sluice.other_quotes", end->has_other_quotes);
     add_note(x, "sluice.stale", end->is_stale);
     add_note(x, "sluice.misfits", end->has_misfits || export_has_misfits(x));
+}
+
+int export_mark(struct export *x, const char *json)
+{
+    const struct column_notes mark = { 1, { { "sluice.mark", json } } };
+
+    assert(x->options.format != EXPORT_PARQUET);
+    if (x->options.format == EXPORT_ARROW)
+        return arrow_write_noted(sink_of(x), x->batch, &mark);
+    return write_out(x->out, json, strlen(json)) ?: write_out(x->out, "\n", 1);
 }
 
 int export_end(struct export *x, bool is_complete)
@@ -605,7 +618,12 @@ static void put_bar_column(const struct column_batch *b, struct column_vector *v
         else if (column_put_any_text(v, row + i, bar[i].symbol, bar[i].symbol_bytes))
             valid_symbol = bar[i].symbol;
     }
-    if (c->kind != BAR_TEXT)
+    for (uint32_t i = 0; c->kind == BAR_STATE && i < n; i++) {
+        const char *name = bar_state_name(bar[i].state);
+
+        column_put_text(v, row + i, name, strlen(name));
+    }
+    if (c->kind != BAR_TEXT && c->kind != BAR_STATE)
         v->length += n;
 }
 

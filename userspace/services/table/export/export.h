@@ -67,6 +67,9 @@ int export_count(struct export *x, const sluice_v1_QueryCount *count,
                  const char *(*type_name)(unsigned type));
 int export_bars(struct export *x, const struct bar_out *bar, uint32_t n);
 int export_book(struct export *x, const struct book_out *book);
+/* Writes the rows so far, and a mark of a query that follows: a line of JSON, or in Arrow the note
+ * of a record batch. */
+int export_mark(struct export *x, const char *json);
 /* Before export_end(): a Parquet or Arrow file names in its metadata what the answer may lack, so
  * that the warning stays with the data. */
 void export_note_end(struct export *x, const sluice_v1_QueryEnd *end);
