@@ -18,6 +18,7 @@ from ._errors import (AccessError, BarWarning, BookWarning, CutWarning, DataErro
                       Refusal, RefusedError, RequestError, RetentionError, RollbackError, SendResult, StaleWarning,
                       TLSError, UnavailableError, UpgradeError, WindowFullError, WithdrawalError)
 from ._event import Event, Level
+from ._follow import Following
 from ._group import Assignment, GrantedShare
 from ._producer import Producer
 from ._subscription import Batches, Subscription, TableBatches
@@ -25,7 +26,7 @@ from ._withdrawal import Span, Withdrawal
 
 __version__ = "0.10.0"
 __all__ = ["AccessError", "Answer", "Assignment", "BarWarning", "Batch", "Batches", "BookWarning", "Client",
-           "CutWarning", "DataError", "DateWarning", "Error", "Event", "GapWarning", "GrantedShare",
+           "CutWarning", "DataError", "DateWarning", "Error", "Event", "Following", "GapWarning", "GrantedShare",
            "HiddenRowsWarning", "InUseError", "IncompleteError", "Level", "LoadRange", "MisfitWarning",
            "PrecisionWarning", "Producer", "Refusal", "RefusedError", "RequestError", "RetentionError", "RollbackError",
            "SendResult", "Span", "StaleWarning", "Subscription", "TLSError", "TableBatch", "TableBatches",

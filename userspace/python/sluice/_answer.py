@@ -193,7 +193,7 @@ class Answer:
                 warnings.warn(f"the node {behind}, so the answer may lack events", StaleWarning, 4)
             try:
                 reader = pyarrow.ipc.open_stream(Body(response))
-                batches = reader.iter_batches_with_custom_metadata()
+                batches = self._read(reader)
                 if begins_empty or not (first := next(batches, None)):
                     first = pyarrow.RecordBatch.from_pylist([], reader.schema), None
                 for batch, notes in itertools.chain([first], batches):
@@ -214,6 +214,10 @@ class Answer:
                                         "or the query has reached its timeout or scan_max")
                 error._broke_off = True
                 raise error from None
+
+    def _read(self, reader: Any) -> Iterator[Any]:
+        """Each batch with its notes."""
+        return iter(reader.iter_batches_with_custom_metadata())
 
     def _ask(self, progress: Progress) -> Response:
         patience = Patience(self._cluster.http, min(self._cluster.retry, self._cluster.timeout))

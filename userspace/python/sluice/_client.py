@@ -17,6 +17,7 @@ from ._batches import Position
 from ._credentials import Path, TokenFile
 from ._errors import Error, RequestError, RetentionError, SendResult, require
 from ._event import DETAILS, EPOCH
+from ._follow import Following
 from ._group import Assignment, GroupSubscription, Membership
 from ._input import is_table, length
 from ._log import log, say_if_swallowed
@@ -276,7 +277,7 @@ class Client:
         `as_sent` asks for every row as it was sent. A doubtful copy is refused: choose its `source`.
         `with_quote` gives each trade with the last quote before it, and `quote_ties="all"` also counts the quotes
         with the trade's timestamp. `options` are the other ones of docs/read/query.md, such as `time_zone="UTC"`,
-        `order="newest"` or `group_by="symbol"`.
+        `order="newest"` or `group_by="symbol"`. With `follow=True`, the answer is a Following, which goes on live.
         """
         return self._ask("/events", options, symbol=symbol, type=type, source=source, start=start, end=end, where=where,
                          columns=columns, limit=limit, with_quote=with_quote, as_sent=as_sent)
@@ -339,8 +340,10 @@ class Client:
             raise RequestError("limit is at least 1, or None for all rows")
         if given.get("barrier") is None:
             given["barrier"] = given.get("max_lag_s") is None and not given.get("allow_stale")
-        return Answer(self._cluster, path, list(parameters(given, bool(given.get("time_zone")))), self._progress,
-                      times, body)
+        pairs = list(parameters(given, bool(given.get("time_zone"))))
+        if given.get("follow"):
+            return Following(self._cluster, path, pairs, times, body)
+        return Answer(self._cluster, path, pairs, self._progress, times, body)
 
 
 def send_rules(cluster: Cluster, data: object, source: str | None, symbol: str | None, type: str | None,
