@@ -343,6 +343,15 @@ SECTIONS = [
             Row("latest_ms_p50", "the next, after 1,000 new events", MS),
         ]),
     ]),
+    Section("Bars that follow", """
+        A node has 2 million trades of 100 symbols. One client [follows](../read/follow.md) the minute bars of all
+        symbols over HTTP. The time runs from a single trade's receipt until that client has it in its bar.""", [
+        Part("follow", "follow", [
+            Row("follow_bar_ms_p50", "beside 20,000 other trades a second, p50", MS),
+            Row("follow_bar_ms_p99", "the same, p99", MS),
+            Row("follow_bar_ms_p50_quiet", "without other trades, p50", MS),
+        ]),
+    ]),
     Section("Packs", """
         The ticks are generated, with 1,000 symbols, and come in full blocks. The size leaves out a pack's filter of
         keys, counts and bars, which stay on the node.""", [

@@ -52,6 +52,7 @@ benches() {
   echo export
   echo dataframes
   echo market
+  echo follow
   echo questions
   echo schemas
   echo memory
@@ -119,6 +120,7 @@ target() {
 }
 target itch_worker_ratio at-most 1
 target itch_memory_ratio at-most 1.1
+target follow_bar_ms_p50 at-most 100
 target seal_ns_per_event at-most 300
 target index_bytes_per_event at-most 64
 for ticks in real generated; do
