@@ -46,10 +46,11 @@ assert dict(counts.rows()) == {"ACC0": 2, "ACC1": 1, "ACC2": 1, "ACC3": 1, "ACC4
 assert client.latest(type="execution").to_pandas()["execution.qty"].tolist() == [105]
 
 # Decoded fields are never dropped, and their empty columns do not keep other types from being sent again.
-few = frame[["time", "type", "source", "execution.qty"]]
-for data in frame, polar, answer.to_arrow(), few, frame.to_dict("records"):
+for data in frame, polar, answer.to_arrow(), frame.to_dict("records"):
     for result in client.send(data, check=False), client.send(data, other_columns="skip", check=False):
         assert result.refused == 6 and all("is a field of a message" in each.message for each in result.refusals)
+assert client.send(frame[["time", "type", "execution.qty"]], source="few").accepted == 6
+assert client.query(source="few").to_polars()["execution.qty"].to_list() == frame["execution.qty"].tolist()
 client.send([{"time": time.time_ns(), "symbol": "AAPL", "price": 1, "size": n} for n in (1, 2, 3)], source="beside")
 beside = client.query(source="beside")
 assert "execution.qty" in beside.to_pandas()

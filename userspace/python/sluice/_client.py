@@ -359,7 +359,7 @@ def send_rules(cluster: Cluster, data: object, source: str | None, symbol: str |
     defaults = {name: value for name, value in (("source", source), ("symbol", symbol), ("type", type)) if value}
     return Rules(defaults, rename or {}, other_columns, zone, ids == "random", is_table(data), symbol != "",
                  id_suffix=f"~{generation}".encode() if generation else b"", skips_placeholders=data is not None,
-                 fresh_types=cluster.fresh_types)
+                 fresh_types=cluster.fresh_types, fresh_schema=cluster.fresh_schema)
 
 
 def check_text(what: str, text: str, bytes_max: int) -> str:

@@ -14,8 +14,9 @@ from . import _protobuf as pb, _values as values
 from ._errors import DataError
 from ._event import DETAILS, Event, read_event
 from ._input import chunks, is_event, piece_of
+from ._messages import plain_name
 from ._order import Order, place_of, samples_of
-from ._rows import ATTRIBUTE, Chunk, Rules, is_copy, plain_name
+from ._rows import ATTRIBUTE, Chunk, Rules, is_copy
 
 HELD_CHUNKS_MAX = 32  # a longer call is encoded a second time
 DECODED_MAX, SNAPSHOTS_MIN, ENOUGH = 8192, 4, 16  # for Prices

@@ -398,9 +398,17 @@ def presence(column: Array) -> Array:
     return np.where(is_valid, True, np.array(None))
 
 
+def cells_of(column: Array, member: str, rules: rows.Rules) -> Array:
+    """The values of a message's field as objects. Such a row is left to _rows.py, too."""
+    if isinstance(column, np.ndarray):
+        return column
+    return np.fromiter(plain(column, member, rules).to_pylist(), object, len(column))
+
+
 def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
     check_zone_applies(given, rules)
     given = {name: presence(column) if name.startswith(rows.DECODED) else column for name, column in given.items()}
+    given |= {name: cells_of(column, name, rules) for name, column in given.items() if name.startswith(rows.FIELD)}
     objects = {name: column for name, column in given.items() if isinstance(column, np.ndarray)}
     arrays = {name: plain(column, name, rules) for name, column in given.items() if name not in objects}
     columns = Columns(arrays, len(given["time_ns"]), rules)

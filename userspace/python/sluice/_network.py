@@ -263,6 +263,7 @@ class Cluster:
         self.timeouts: dict[Address, tuple[int, float]] = {}  # of recent connects: their count, and the last one's time
         self.asked_types: tuple[float, dict[str, int]] = -TYPES_FRESH_S, {}  # when, and the answer
         self.types_may_be_old = False  # as that answer said
+        self.asked_schemas: dict[str, tuple[float, str]] = {}  # by the type's name: when, and the answer
 
     def ask_types(self) -> dict[str, int]:
         """The users' types as a node has them now, because only a new connection is told. Empty in an outage."""
@@ -290,6 +291,21 @@ class Cluster:
             if is_recent:
                 patience.wait(f"the node is behind or has no leader, and does not know the type {lacking[0]!r}")
             self.ask_types()
+
+    def fresh_schema(self, may_wait: bool, name: str) -> str:
+        """A type's stored schema as a node has recently had it, or "" if it has none."""
+        patience = Patience(self.events, self.retry)
+        while True:
+            asked_at, schema = self.asked_schemas.get(name, (-TYPES_FRESH_S, ""))
+            if 0 <= time.monotonic() - asked_at < TYPES_FRESH_S:
+                return schema
+            if not may_wait:
+                raise BlockingIOError
+            try:
+                with contextlib.closing(self.events.first(lambda at: Connection(self, at, schema_of=name))) as greeted:
+                    self.asked_schemas[name] = time.monotonic(), greeted.schema
+            except UnavailableError as e:
+                patience.wait(e)
 
     def note_refusal(self, error: Error, history: bool = False, reads: bool = False) -> None:
         """Raises the error, unless it is to be retried. A right that the client has never had is not worth a wait."""
@@ -350,7 +366,8 @@ class Cluster:
 class Connection:
     """Frames to and from a node. It reads while it writes, so that neither side waits for the other for ever."""
 
-    def __init__(self, cluster: Cluster, address: Address, history: bool = False, reads: bool = False) -> None:
+    def __init__(self, cluster: Cluster, address: Address, history: bool = False, reads: bool = False,
+                 schema_of: str = "") -> None:
         token = cluster.token(address)
         self.address, self.opened = address, time.monotonic()
         self.input, self.output = bytearray(), bytearray()
@@ -363,7 +380,7 @@ class Connection:
         connections.add(self)
         try:
             self.send(1, pb.number(1, 1) + pb.text(2, "python") + pb.text(3, token) + pb.number(4, history)
-                      + pb.number(5, True) + pb.number(6, reads))
+                      + pb.number(5, True) + pb.number(6, reads) + pb.text(7, schema_of and "schema:" + schema_of))
             welcome = self.receive(1, min(cluster.timeout, CONNECT_S))
             if welcome is None:
                 hint = "; is this the port for events? An HTTP port is written http://HOST:PORT"
@@ -374,6 +391,7 @@ class Connection:
         self.frame_bytes_max: int = dict(welcome)[4]
         self.batch_events_max: int = dict(welcome)[5]
         self.compares_rows = bool(dict(welcome).get(14))
+        self.schema: str = dict(welcome).get(8, b"").decode()
         self.epoch: int = dict(welcome).get(10, 0)
         self.freshness: bytes = dict(welcome).get(13, b"")  # only for a connection that reads
         names = [dict(pb.fields(value)) for field, value in welcome if field == 7]

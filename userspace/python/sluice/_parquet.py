@@ -1,7 +1,8 @@
-"""Writes the Parquet file on standard input as CSV, for `sluice send` (cli/load/parquet_text.h)."""
+"""Writes the Parquet file on standard input as CSV, for `sluice send` (cli/load/converted.h)."""
 import re
 import sys
-from typing import Any
+from collections.abc import Iterator
+from typing import IO, Any
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -38,6 +39,16 @@ def column_names(schema: Any) -> dict[str, str]:
     """pandas saves an index without a name, too. That is the time, or else only the number of a row."""
     return {field.name: "timestamp" if field.name.startswith("__index_level_") else field.name for field in schema
             if not field.name.startswith("__index_level_") or pa.types.is_temporal(field.type)}
+
+
+def records(source: IO[bytes]) -> Iterator[dict[str, Any]]:
+    """The rows for _records.py, which encodes some columns as a message. So lists, structs and bytes stay."""
+    file = pyarrow.parquet.ParquetFile(source, buffer_size=1 << 20, pre_buffer=False)
+    names = column_names(file.schema_arrow)
+    for batch in file.iter_batches(BATCH_ROWS, columns=list(names), use_threads=False):
+        columns = [column if pa.types.is_nested(column.type) or "binary" in str(column.type)
+                   else texts(column, "", False).cast(pa.string()) for column in batch.columns]
+        yield from pa.record_batch(columns, list(names.values())).to_pylist()
 
 
 def main() -> None:

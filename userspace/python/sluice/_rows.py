@@ -17,10 +17,11 @@ from collections.abc import Callable, Iterable, Mapping
 from datetime import tzinfo
 from typing import Any, NamedTuple, TypeVar
 
-from . import _protobuf as pb, _values as values
+from . import _messages as messages, _protobuf as pb, _values as values
 from ._errors import DataError, Refusal
 from ._event import CUSTOM, DETAILS, KINDS, OTHER, TYPE_NAMES, Detail, Event, Level, Named, with_name, read_event
 from ._hidden import BAR_HEAD, HiddenBars
+from ._messages import Field, plain_name
 from ._shapes import Encoder, Parts, compile_shape, decline
 
 T = TypeVar("T")
@@ -29,8 +30,9 @@ ATTRIBUTE = "attributes."
 # Before the name of an attribute that does not count for an id. Release 0.3 dropped these columns, and a row that it
 # has stored must not get a second id.
 APART = "apart."
-# Before the name of a column that a query has decoded from a body. Only a node has the schema to encode it again.
+# Before the name of a column that a query has decoded from a body. Encoding it again could give other bytes.
 DECODED = "decoded."
+FIELD = "field."  # before the path of a field from which the body is made
 # Sluice adds these to a stored event, so they are not sent with its copy. In other rows they are unknown columns.
 ADDED = ("receive_time receive_time_ns record_time record_time_ns latency_ms session node region id_assigned risk "
          "quote_time quote_time_ns log_position").split()
@@ -81,10 +83,6 @@ class Chunk(NamedTuple):
     invalid: list[Refusal]
 
 
-def plain_name(column: Any) -> str:
-    return re.sub("[ _-]", "", str(column).lower())
-
-
 def is_copy(members: Iterable[str | None]) -> bool:
     """Are these the members of a stored event? Users have a `session` or a `region` of their own, but none of these."""
     names = {member.removesuffix("_ns") for member in members if member}
@@ -107,6 +105,7 @@ class Rules:
     skips_placeholders: bool = True
     repeats_rows: bool = True  # after a rollback, as `send` does
     fresh_types: Callable[[bool, list[str]], Mapping[str, int]] = lambda may_wait, needed: {}  # Cluster.fresh_types()
+    fresh_schema: Callable[[bool, str], str] = lambda may_wait, name: ""  # Cluster.fresh_schema()
 
     def __post_init__(self) -> None:
         self.salt = secrets.token_bytes(16) if self.random_ids else b""
@@ -116,6 +115,7 @@ class Rules:
         self.sources: set[bytes] = set()
         self.used: set[str] = set()  # the members that have a column
         self.unused: set[Any] = set()  # the unknown columns
+        self.messages: dict[str, Field] = {}  # by the names of their types
         self.rewind()
 
     def set_own_types(self, types: Mapping[str, int]) -> None:
@@ -162,17 +162,40 @@ class Rules:
     def with_names(self, more: Mapping[str, str]) -> "Rules":
         return dataclasses.replace(self, rename={**self.rename, **more}, is_one_table=False)
 
+    def find_fields(self, names: list[str], members: list[str | None]) -> tuple[dict[str, int], set[int]]:
+        """As messages.columns_of(), for the call's type, and for those that begin a name like `execution.qty`."""
+        found: dict[str, int] = {}
+        taken: set[int] = set()
+        if {"body", "body_base64"} & set(members) or is_copy(members):
+            return found, taken
+        default = str(self.defaults.get("type", "")).lower()
+        if {"time_ns", "symbol", "source", "id", "type"}.issuperset(members):
+            return found, taken
+        kinds = {name.split(".")[0] for name, member in zip(names, members) if member is None and "." in name}
+        for kind in [default] if default else sorted(kinds) if "type" in members else []:
+            is_own = kind.lstrip("_") not in DETAILS and self.is_own_type(kind, is_needed=False)
+            if is_own and (stored := self.fresh_schema(MAY_WAIT.get(), kind)):
+                self.messages[kind] = messages.read_schema(stored)
+                try:
+                    paths, places = messages.columns_of(self.messages[kind], [
+                        name if default or name.startswith(kind + ".") else "" for name in names])
+                except ValueError as e:
+                    raise DataError(str(e)) from None
+                found |= {FIELD + path: at for path, at in paths.items()}
+                taken |= places
+        return found, taken
+
     def find_members(self, columns: tuple[Any, ...]) -> dict[str, int]:
         """For each member, the place of its column."""
         if self.is_one_table and (absent := [name for name in self.rename if name not in columns]):
             raise DataError(f"rename: there is no column {absent[0]!r}")
-        found: dict[str, int] = {}
         unknown, unused = [], []
         names = [self.rename.get(column, str(column)) for column in columns]
         members = [name if name.startswith(ATTRIBUTE) else SPELLINGS.get(plain_name(name)) for name in names]
         are_copies = is_copy(members)
+        found, only_fields = self.find_fields(names, members)
         for at, (column, name, member) in enumerate(zip(columns, names, members)):
-            if member is None and are_copies and name == "schema_error":
+            if at in only_fields or (member is None and are_copies and name == "schema_error"):
                 continue
             if member is None and (are_copies or self.other_columns != "keep"):
                 if name in self.own_types or ((are_copies or "." in name)
@@ -423,6 +446,13 @@ def encode(given: Mapping[str, Any], rules: Rules) -> Encoded | Skipped:
         number = rules.own_types[type_name.lower()]
     kind = TYPE_NAMES.get(number, "")
     detail = DETAILS.get(kind, CUSTOM)
+    if rules.messages:
+        cells = {name.removeprefix(FIELD): value for name, value in given.items() if name.startswith(FIELD)}
+        own = {path: value for path, value in cells.items() if path.partition(".")[0] == type_name.lower()}
+        if stray := [path for path in cells if path not in own and FIELD + path in row]:
+            raise ValueError(f"a {type_name} has no {stray[0]}")
+        if own:
+            row["body"] = messages.encode(rules.messages[type_name.lower()], own, rules.zone)
     decoded = [name.removeprefix(DECODED) for name in row if name.startswith(DECODED)]
     if decoded and not (rules.other_columns == "skip" and (kind or "body" in row)):
         advice = (COPY_ADVICE if "ingestion_id" in row and "body" not in row

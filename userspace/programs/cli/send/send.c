@@ -507,6 +507,8 @@ static int run_open(struct send_run *r)
 
     if (rc == 0 && o->dry_run)
         return o->format ? send_format_find(e) : 0;
+    if (rc == 0 && checks)
+        rc = send_schema_find(e);
     if (rc == 0 && opens && !o->format && (o->recognises || o->from == SEND_FROM_CSV))
         rc = input_open(e);
     if (rc == 0)

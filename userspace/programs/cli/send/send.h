@@ -214,8 +214,9 @@ struct send_events {
     unsigned files;   /* that were opened */
     int fd;
     struct unpack unpack;
-    bool is_parquet;
-    struct stat file_stat; /* as unpack.stat, but of a Parquet file itself, and not of its text */
+    char *own_schema; /* the stored form of the schema of --type, or NULL */
+    bool is_parquet, is_converted;
+    struct stat file_stat; /* as unpack.stat, but of a converted file itself, and not of its text */
     uint64_t bytes_before, bytes_all; /* of the earlier files; of all, or 0 with a pipe */
 
     /* The member that is being read, which is the whole file unless that is a zip archive. */
@@ -499,6 +500,8 @@ int send_tcp_type(void *t, const char *name);
 void send_tcp_await_type(struct send_tcp *t, const char *name);
 /* The server's epoch, or 0 if it has named none. */
 uint64_t send_tcp_epoch(struct send_tcp *t);
+/* Sets e->own_schema, by a connection of its own. Returns 0 or an exit code. */
+int send_schema_find(struct send_events *e);
 /* The YAML of options.format_name, or NULL if the server has none. */
 const char *send_tcp_format(struct send_tcp *t);
 int send_tcp_batch(struct send_tcp *t, const struct send_batch *batch);

@@ -32,6 +32,7 @@ int send_events_open(struct send_events *e, const struct send_options *o)
 
 void send_events_close(struct send_events *e)
 {
+    free(e->own_schema);
     generate_close(e->generate);
     send_file_close(e);
     mapping_free(e->own_mapping);

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "cli/common/cli.h"
-#include "cli/load/parquet_text.h"
+#include "cli/load/converted.h"
 #include "import/file/foreign.h"
 
 #define refuse(e, ...) text_refuse((e)->error, sizeof((e)->error), __VA_ARGS__)
@@ -308,7 +308,7 @@ void send_file_checked(struct send_events *e)
     struct checked_file *c = &e->checked[e->files - 1];
 
     *c = (struct checked_file){ e->file_stat, unpack_seen(&e->unpack) };
-    if (!e->is_parquet)
+    if (!e->is_converted)
         c->stat.st_size = c->seen.offset + (off_t)c->seen.bytes_max;
 }
 
@@ -327,16 +327,18 @@ static bool has_writer(int fd)
     return false;
 }
 
-/* Puts a Parquet file's text in its place. Returns 1, 0 for other files, or an error. */
-static int parquet_convert(struct send_events *e, struct stat *ret_original)
+/* Puts a converted file's text in its place. Returns 1, 0 for other files, or an error. */
+static int convert(struct send_events *e, struct stat *ret_original)
 {
-    if (!e->options->recognises || is_stdin(e->path) || !parquet_is_file(e->fd) ||
-        fstat(e->fd, ret_original) < 0)
+    e->is_parquet = e->options->recognises && !is_stdin(e->path) && parquet_is_file(e->fd);
+    if (!(e->is_parquet || e->own_schema != NULL) || is_stdin(e->path) ||
+        fstat(e->fd, ret_original) < 0 || !S_ISREG(ret_original->st_mode))
         return 0;
-    const int text = parquet_text_open(e->fd, e->error, sizeof e->error);
+    const struct own_fields own = { e->own_schema, e->options->table.time_zone };
+    const int text = converted_open(e->fd, &own, e->error, sizeof e->error);
 
     if (text < 0)
-        return text;
+        return text == -EALREADY ? 0 : text;
     close(e->fd);
     e->fd = text;
     return 1;
@@ -355,19 +357,19 @@ int send_file_next(struct send_events *e)
     if (e->fd < 0)
         return refuse(e, "%s", strerror(errno));
     struct stat original;
-    const int converted = parquet_convert(e, &original);
+    const int converted = convert(e, &original);
 
     if (converted < 0)
         return converted;
     send_stop_input(e->fd);
     const struct checked_file *checked = &e->checked[e->files - 1];
 
-    e->is_parquet = converted > 0;
+    e->is_converted = converted > 0;
     e->is_checked = S_ISREG(checked->stat.st_mode);
     if (unpack_init(&e->unpack, e->fd, e->is_checked ? &checked->seen : NULL,
                     !e->options->table.unended_last && !is_stdin(e->path) && has_writer(e->fd)) < 0)
         return refuse(e, "%s", e->unpack.error);
-    e->file_stat = e->is_checked ? checked->stat : e->is_parquet ? original : e->unpack.stat;
+    e->file_stat = e->is_checked ? checked->stat : e->is_converted ? original : e->unpack.stat;
     if (e->unpack.omits_last_line)
         send_error(0,
                    "%s: is still being written, so its unfinished last line is left for the next "

@@ -15,6 +15,8 @@
 #include "cli/send/send_tcp.h"
 #include "client/format.h"
 #include "import/mapping/mapping_set.h"
+#include "config/settings/settings.h"
+#include "schema/misread.h"
 
 #define TYPE_STEP_MS 100 /* of the wait for a node that knows the types */
 
@@ -349,6 +351,32 @@ void send_tcp_await_type(struct send_tcp *t, const char *name)
                       "behind, or have no leader",
                       name);
     }
+}
+
+int send_schema_find(struct send_events *e)
+{
+    static const char *const built_in[] = { "trade", "quote", "orderbook", "bar" };
+    char format[sizeof MISREAD_SCHEMA_FORMAT + SETTINGS_NAME_BYTES];
+    struct send_options options = *e->options;
+    const char *type = options.table.type;
+    struct send_tcp *tcp;
+
+    if (type == NULL || options.udp || options.format != NULL ||
+        strlen(type) >= SETTINGS_NAME_BYTES)
+        return 0;
+    for (size_t i = 0; i < sizeof built_in / sizeof *built_in; i++) {
+        if (strcasecmp(type, built_in[i]) == 0)
+            return 0;
+    }
+    snprintf(format, sizeof format, MISREAD_SCHEMA_FORMAT "%s", type);
+    options.format_name = format;
+    options.receipts_file = NULL;
+    const int rc = send_tcp_open(&tcp, &options);
+
+    if (rc == 0 && send_tcp_format(tcp) != NULL)
+        e->own_schema = strdup(send_tcp_format(tcp));
+    send_tcp_close(tcp);
+    return rc;
 }
 
 int send_tcp_type(void *tcp, const char *name)

@@ -22,7 +22,7 @@
 #include "base/text.h"
 #include "base/utf8.h"
 #include "cli/common/cli.h"
-#include "cli/load/parquet_text.h"
+#include "cli/load/converted.h"
 #include "cli/send/send_tcp.h"
 
 #define RETRY_NS (30 * NS_PER_S) /* after a failed attempt to save records while rows are sent */
