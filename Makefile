@@ -432,7 +432,7 @@ RUNNER  := $(DESTDIR)$(PREFIX)/share/sluice/runner
 DOC     := $(DESTDIR)$(PREFIX)/share/doc/sluice
 # The manual links to these, so they are installed at the same paths beside it.
 DOC_LINKED := deploy/config/sluiced.yaml $(wildcard deploy/examples/python/*.py) \
-  proto/sluice/v1/event.proto proto/sluice/v1/wire.proto \
+  proto/sluice/v1/event.proto proto/sluice/v1/wire.proto proto/corporate_action.proto \
   userspace/client/sluice.h $(wildcard deploy/examples/producers/*) \
   deploy/demo/consumer.py deploy/examples/kubernetes/producer.yaml tests/bench/report.py tests/released/make.py \
   $(addprefix userspace/typescript/src/,options.ts send/types.ts read/types.ts) \

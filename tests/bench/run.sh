@@ -54,6 +54,7 @@ benches() {
   echo market
   echo follow
   echo questions
+  echo sql
   echo schemas
   echo memory
   echo withdraw
@@ -152,6 +153,8 @@ for state in sealed packed; do
   done
   for format in parquet csv json; do target ${questions}_${format}_ratio at-least 0.7; done
 done
+target sql_mean_of_10 at-least 0.5
+target sql_rare_ratio at-most 1.5
 target schemas_ingest_ratio at-most 1.25
 for name in count filter arrow parquet csv json four; do target schemas_${name}_ratio at-most 1.5; done
 target parquet_bytes_real at-most 22

@@ -46,6 +46,11 @@ def python():
                                    "pandas=3.0", "python-duckdb=1.5.1", "matplotlib-base", "pip"), "python")
 
 
+def pytz():
+    """The folder for PYTHONPATH with pytz, which DuckDB needs for a list of times."""
+    return os.path.dirname(from_conda("pytz", "--no-deps", "pytz"))
+
+
 def oldest_python():
     """The oldest interpreter and libraries that the package `sluice` allows."""
     return os.path.join(from_conda("python-oldest", "python=3.10", "pyarrow=15.0", "pandas=2.1", "polars=1.2", "pip"),

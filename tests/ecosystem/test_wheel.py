@@ -91,6 +91,7 @@ def test_case(age, case):
 def test_oldest_is_what_the_wheel_allows():
     allowed = re.findall(r"Requires-(?:Dist: (\w+)|Python: )>=([\d.]+)",
                          pathlib.Path(ROOT, "userspace/python/backend.py").read_text())
+    allowed = [pair for pair in allowed if pair[0] != "duckdb"]  # test_sql.py runs with its oldest version
     assert len(allowed) == 4
     for name, least in allowed:
         found = run("oldest/bin/python", "-c", "import %s as m; print(m.__version__)" % name if name else

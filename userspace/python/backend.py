@@ -25,10 +25,13 @@ Requires-Python: >=3.10
 Provides-Extra: arrow
 Provides-Extra: pandas
 Provides-Extra: polars
-Requires-Dist: numpy; extra == "arrow" or extra == "pandas" or extra == "polars"
-Requires-Dist: pyarrow>=15; extra == "arrow" or extra == "pandas" or extra == "polars"
+Provides-Extra: sql
+Requires-Dist: numpy; extra == "arrow" or extra == "pandas" or extra == "polars" or extra == "sql"
+Requires-Dist: pyarrow>=15; extra == "arrow" or extra == "pandas" or extra == "polars" or extra == "sql"
 Requires-Dist: pandas>=2.1; extra == "pandas"
 Requires-Dist: polars>=1.2; extra == "polars"
+Requires-Dist: duckdb>=1.5; extra == "sql"
+Requires-Dist: pytz; extra == "sql"
 """.encode()
 WHEEL = b"Wheel-Version: 1.0\nGenerator: sluice\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
 

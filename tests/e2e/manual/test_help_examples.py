@@ -91,6 +91,7 @@ WAYS = [
     Way("sluice backup"),
     Way("sluice restore", before="rm -rf before"),
     Way("sluice query"),
+    Way("sluice sql", codes=(4,), says="no http.listen"),  # tests/ecosystem/sql_cases.py runs them with DuckDB
     Way("sluice index"),
     Way("sluice log"),
     Way("sluice log prune", codes=(1,), says="nothing to remove"),

@@ -220,9 +220,28 @@ static int run_protoc(const struct schema_options *o, const char *path, struct p
     return ret->code == 0 ? CLI_OK : cli_error(CLI_USAGE, "protoc has failed:\n%s", ret->error);
 }
 
+/* proto/corporate_action.proto, as schema_write() has its draft. */
+static const char corporate_action[] =
+    "{\"revision\":0,\"type\":0,\"name\":\"corporate_action\",\"reading\":0,\"ids\":0,\"id\":0,"
+    "\"message\":\"sluice.v1.CorporateAction\",\"enums\":[],\"fields\":[[0,1,\"ex_date\",9,0],"
+    "[0,2,\"split\",1,1],[0,3,\"dividend\",1,1],[0,4,\"reference_price\",1,1],"
+    "[0,5,\"old_symbol\",9,1],[0,6,\"is_listing\",8,1]]}";
+
+static int read_shipped(const char *type, struct schema **ret)
+{
+    char error[SCHEMA_ERROR_BYTES] = "no memory";
+
+    if (strcmp(type, "corporate_action") != 0)
+        return cli_usage("set needs a file, unless the type is corporate_action");
+    return schema_read(ret, corporate_action, error) < 0 ? cli_error(CLI_REFUSED, "%s", error) : 0;
+}
+
 static int read_draft(const struct schema_options *o, struct schema **ret)
 {
     char *const *const arg = o->common.words.arg;
+
+    if (arg[1] == NULL)
+        return read_shipped(arg[0], ret);
     const char *const path = arg[1], *const ending = strrchr(path, '.');
     struct program_output set = { .text = NULL };
     char error[SCHEMA_ERROR_BYTES] = "no memory";
@@ -368,11 +387,12 @@ static const struct schema_command {
 } commands[] = {
     { { .name = "set",
         .usage = "TYPE FILE [MESSAGE]",
-        .args = { 2, 3, "a type's name, a file and a message's name" },
+        .args = { 1, 3, "a type's name, a file and a message's name" },
         .summary = "registers a protobuf message for a type",
         .about = "Registers MESSAGE for the events of TYPE on all nodes, and names the type if it\n"
                  "is new. FILE is a descriptor set from protoc or buf, or a .proto file if protoc\n"
-                 "is installed. MESSAGE can be left out if FILE has only one.\n"
+                 "is installed. MESSAGE can be left out if FILE has only one. The type\n"
+                 "corporate_action needs no FILE (docs/read/corporate-actions.md).\n"
                  "\n"
                  "Run it again when the message has changed. It prints each change, and refuses\n"
                  "one that would misread stored events.\n",

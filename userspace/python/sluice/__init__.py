@@ -20,6 +20,7 @@ from ._errors import (AccessError, BarWarning, BookWarning, CutWarning, DataErro
 from ._event import Event, Level
 from ._follow import Following
 from ._group import Assignment, GrantedShare
+from ._lean import lean_actions
 from ._producer import Producer
 from ._subscription import Batches, Subscription, TableBatches
 from ._withdrawal import Span, Withdrawal
@@ -30,7 +31,8 @@ __all__ = ["AccessError", "Answer", "Assignment", "BarWarning", "Batch", "Batche
            "HiddenRowsWarning", "InUseError", "IncompleteError", "Level", "LoadRange", "MisfitWarning",
            "PrecisionWarning", "Producer", "Refusal", "RefusedError", "RequestError", "RetentionError", "RollbackError",
            "SendResult", "Span", "StaleWarning", "Subscription", "TLSError", "TableBatch", "TableBatches",
-           "UnavailableError", "UpgradeError", "WindowFullError", "Withdrawal", "WithdrawalError"]
+           "UnavailableError", "UpgradeError", "WindowFullError", "Withdrawal", "WithdrawalError",
+           "lean_actions"]
 
 # protoc writes a program's own classes to sluice.v1, which this package must not hide.
 __path__ = pkgutil.extend_path(__path__, __name__)

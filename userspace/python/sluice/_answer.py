@@ -1,4 +1,5 @@
 """Asks a node over HTTP, and reads its answer as a stream of Arrow."""
+import copy
 import itertools
 import json
 import re
@@ -146,6 +147,24 @@ class Answer:
         schema: Any = self._stream().schema if self._stream_schema is None else self._stream_schema
         return schema.__arrow_c_schema__()
 
+    def _as_of(self, moment: Any, has_zone: bool) -> "Answer":
+        """The same query on the log as it was then, unless the query has its own moment."""
+        from ._client import time_text
+        pinned = copy.copy(self)
+        if not re.search("[?&]as-of=", self._target):
+            pinned._target += "&as-of=" + escaped(time_text("as_of", moment, has_zone))
+        return pinned
+
+    def _columns(self) -> Any:
+        """The schema of the stream, without the warnings about its rows."""
+        import pyarrow
+
+        from . import _tables
+        with Progress("read", False) as progress, self._ask(progress) as response:
+            schema = pyarrow.ipc.open_stream(response.read()).schema
+        empty = pyarrow.record_batch([pyarrow.array([], kind) for kind in schema.types], schema.names)
+        return (_tables.for_stream(empty) if self._chooses_decimals else empty).schema
+
     def _stream(self) -> Any:
         require("reading an Answer as a stream", "pyarrow", "numpy")
         import pyarrow
@@ -257,14 +276,22 @@ class Answer:
             message)
 
 
+def read_json(cluster: Cluster, target: str) -> Any:
+    answer = Answer(cluster, target, [], False)
+    answer._target = target
+    with Progress("read", False) as progress, answer._ask(progress) as response:
+        return json.load(response)
+
+
+def settings_of(cluster: Cluster) -> dict[str, str]:
+    return {line["key"]: line["value"] for line in read_json(cluster, "/settings")["settings"]}
+
+
 def cluster_zone(cluster: Cluster, time: str) -> str:
     """Returns the zone for a time without one."""
     refusal = f"{time!r} has no time zone: give time_zone="
-    answer = Answer(cluster, "/settings", [], False)
-    answer._target = "/settings"
     try:
-        with Progress("read", False) as progress, answer._ask(progress) as response:
-            settings = {line["key"]: line["value"] for line in json.load(response)["settings"]}
+        settings = settings_of(cluster)
     except (Error, OSError) as e:
         raise RequestError(f"{refusal}, because the cluster's time.zone cannot be read over HTTP: {e}") from None
     if not settings["time.zone"]:

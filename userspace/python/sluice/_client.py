@@ -9,10 +9,10 @@ import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta, tzinfo
 from types import EllipsisType
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from . import _profile, _protobuf as pb, _values as values
-from ._answer import Answer, cluster_zone
+from ._answer import Answer, cluster_zone, read_json
 from ._batches import Position
 from ._credentials import Path, TokenFile
 from ._errors import Error, RequestError, RetentionError, SendResult, require
@@ -30,6 +30,10 @@ from ._send_async import Call, Courier
 from ._subscription import Claim, Subscription
 from ._withdrawal import Withdrawal, request_field
 
+if TYPE_CHECKING:
+    import polars
+
+AFTER_ALL_EVENTS = "2262-01-01T00:00:00Z"
 LOCAL_TIME = re.compile(r"(today|yesterday|\d{4}-\d\d-\d\d)?[ T]?(\d\d?:[\d:.]+)?")
 
 Names = str | Iterable[str] | None
@@ -175,6 +179,15 @@ class Client:
             self._couriers[key] = Courier(self._cluster, self._pool, history, DURABILITIES[durability])
         return await Call(self._couriers[key], rules).send(data, check)
 
+    def send_actions(self, data: object, *, source: str, **options: Any) -> SendResult:
+        """Stores splits, dividends and renames, which `adjust` applies: docs/read/corporate-actions.md.
+
+        `data` is a DataFrame, a list of dicts, or the path of a CSV or JSON file. `options` are those of `send`.
+        """
+        require("send_actions()", "pyarrow", "numpy")
+        from ._actions import send
+        return send(self, data, source, **options)
+
     def producer(self, *, source: str | None = None, symbol: str | None = None, type: str | None = None,
                  time_zone: str | None = None, rename: Mapping[str, str] | None = None,
                  other_columns: Literal["refuse", "skip", "keep"] = "refuse",
@@ -306,7 +319,10 @@ class Client:
 
     def bars(self, symbol: Names = None, length: str | timedelta = "1m", *, start: Time = None, end: Time = None,
              **options: object) -> Answer:
-        """Bars of this length. `options` are those of `sluice query --bars`, with `_` for `-`."""
+        """Bars of this length. `options` are those of `sluice query --bars`, with `_` for `-`.
+
+        `adjust=True` applies splits and dividends, and follows the symbol's renames, also in `query`.
+        """
         return self._ask("/bars", options, symbol=symbol, length=length, start=start, end=end)
 
     def latest(self, symbol: Names = None, *, end: Time = None, as_of: Time = None, **options: object) -> Answer:
@@ -329,8 +345,43 @@ class Client:
         """
         return self._ask("/book", options, symbol=symbol, every=every, start=start, end=end, depth=depth)
 
+    def sql(self, statement: str, parameters: Sequence[Any] | Mapping[str, Any] | None = None, *,
+            tables: Mapping[str, object] | None = None, **options: object) -> Answer:
+        """Runs DuckDB on the tables trades, quotes, bars, books, and one for each type of your own.
+
+        parameters      The values of `?` or `$name` in the statement.
+        tables          Further tables by their names: DataFrames, Arrow data, or any Answer.
+        options         For all tables, such as `source`, `as_of`, `time_zone` and `decimals`: docs/reference/sql.md.
+        """
+        require("sql()", "duckdb", "pyarrow", "numpy")
+        from ._sql import Statement
+        return Statement(self, statement, parameters, tables or {}, options)
+
+    def register(self, connection: Any, **options: object) -> None:
+        """Adds the tables of `sql` to a connection of DuckDB. They show the log as it is now, until the next call."""
+        require("register()", "duckdb", "pyarrow", "numpy")
+        from ._snapshot import Snapshot
+        from ._sql import Session
+        session = Session(connection, Snapshot(self, options))
+        session.add_events(session.snapshot.table_names())
+
+    def scan(self, type: str, **options: object) -> "polars.LazyFrame":
+        """The events of a type, or another table of `sql`, in the log as it is now. `options` are those of `sql`."""
+        require("scan()", "polars", "pyarrow", "numpy")
+        from ._lazy import scan
+        from ._snapshot import Snapshot
+        return scan(Snapshot(self, options), type)
+
+    def position(self) -> int:
+        """The number of the log's last record. As `as_of`, it lets several queries see the same events."""
+        return log_position(self, {})
+
     def _ask(self, path: str, options: Mapping[str, object], body: bytes = b"", **named: object) -> Answer:
         given: dict[str, Any] = {**options, **named}
+        if way := given.pop("adjust", None):
+            require("adjust", "pyarrow", "numpy")
+            from ._actions import AdjustedAnswer
+            return AdjustedAnswer(self, path, way, given)
         if given.get("format") is not None:
             raise RequestError("there is no format here: call to_pandas(), to_polars() or to_arrow()")
         times = given.pop("times", None)
@@ -344,6 +395,14 @@ class Client:
         if given.get("follow"):
             return Following(self._cluster, path, pairs, times, body)
         return Answer(self._cluster, path, pairs, self._progress, times, body)
+
+
+def log_position(client: Client, options: Mapping[str, Any]) -> int:
+    """Asks for no events, but for a range that reaches the present, so that a stale node says so."""
+    freshness: dict[str, Any] = {name: options.get(name) for name in ("barrier", "max_lag_s", "allow_stale")}
+    query = client.query(start=AFTER_ALL_EVENTS, as_sent=True, limit=1, **freshness)
+    target = query._target.replace("decimals=18&", "").replace("format=arrow", "format=json")
+    return int(read_json(client._cluster, target)["lastIndex"])
 
 
 def send_rules(cluster: Cluster, data: object, source: str | None, symbol: str | None, type: str | None,

@@ -78,6 +78,7 @@ int refused_main(int argc, char **argv);
 int tail_main(int argc, char **argv);
 int config_main(int argc, char **argv);
 int query_main(int argc, char **argv);
+int sql_main(int argc, char **argv);
 int index_main(int argc, char **argv);
 int replay_main(int argc, char **argv);
 int log_main(int argc, char **argv);

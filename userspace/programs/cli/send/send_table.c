@@ -27,7 +27,9 @@ const struct flag send_table_flags[] = {
     { "other-columns", "skip|keep", FLAG_CALL_ALL(take),
       "skip columns that match no field, or keep them\n"
       "as attributes (the default; with --csv they are refused)" },
-    { "type", "TYPE", FLAG_CALL_ALL(take), "the type of rows that have none" },
+    { "type", "TYPE", FLAG_CALL_ALL(take),
+      "the type of rows that have none. For a type with a schema, columns\n"
+      "may be named as its fields (docs/send/own-messages.md)" },
     { "symbol", "SYMBOL", FLAG_CALL_ALL(take), "the symbol of rows that have none" },
     { "add-to-symbol", "A,B,...", FLAG_CALL_ALL(take, .in_full = true),
       "append these columns to the symbol, such as a series, or an expiry\n"
