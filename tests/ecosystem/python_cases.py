@@ -505,7 +505,7 @@ def questions():
                  dict(time=at[2], bids=[(9, 0)], sequence=3)], source="asked", symbol="A&B")
 
     def prices(**options):
-        return client.query(["A&B", "C"], type="trade", **options).to_pandas().price.tolist()
+        return client.query(["A&B"], type="trade", **options).to_pandas().price.tolist()
     assert prices(start=at[1], end=at[2]) == prices(limit=1) == prices(where={"size": [Decimal(2)]}) == [10]
     assert prices(start=at[1].value + 1) == prices(order="newest", limit=1) == [12]
     assert prices(start=at[2].tz_convert("Asia/Tokyo").tz_localize(None), time_zone="Asia/Tokyo") == [12]
@@ -542,7 +542,11 @@ def questions():
     assert client.bars("A&B", "1h", price="spread").to_pandas().close.tolist() == [2]
     assert client.latest("A&B", end=at[2]).to_pandas().price.dropna().tolist() == [10]
     watched = ["A&B"] + ["UNKNOWN%d" % n for n in range(10_000)]
-    assert client.latest(watched, end=at[2]).to_arrow() == client.latest("A&B", end=at[2]).to_arrow()
+    with raises(sluice.SymbolWarning, "'UNKNOWN0', .* and 9968 more"):
+        client.latest(watched).to_arrow()
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", sluice.SymbolWarning)
+        assert client.latest(watched, end=at[2]).to_arrow() == client.latest("A&B", end=at[2]).to_arrow()
     book = client.book("A&B", at=at[1]).to_pandas()
     assert book[["side", "level", "price", "size"]].values.tolist() == [
         ["bid", 1, 9, 1], ["bid", 2, 8, 2], ["ask", 1, 11, 3]]
@@ -649,7 +653,9 @@ def awkward_frames():
     with raises(sluice.RefusedError, "2262"):
         client.send(dict(time=np.datetime64("2600-01-01"), price=1, size=1), source="far", symbol="A", time_zone="UTC")
     client.send(dict(time=NOW, price=1, size=1), source="many", symbol="S7")
-    assert len(client.latest(["S%d" % i for i in range(500)], source="many").to_arrow()) == 1
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", sluice.SymbolWarning)
+        assert len(client.latest(["S%d" % i for i in range(500)], source="many").to_arrow()) == 1
 
 
 def other_nodes():

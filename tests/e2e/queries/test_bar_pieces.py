@@ -118,9 +118,10 @@ def test_a_refusal_after_the_first_bars_breaks_the_answer(node: Node) -> None:
     send(node, *({"type": "quote", "source": "s", "symbol": symbol, "id": f"{symbol}{currency}{i}", "bidPrice": 1,
                   "bidSize": 1, "timestamp": f"{day}T10:00:0{i}Z", "currency": currency}
                  for symbol, currency in (("A", "EUR"), ("Z", "EUR"), ("Z", "USD")) for i in range(10)))
-    with get(filled_day(day) + "&price=bid") as response, pytest.raises((OSError, http.client.IncompleteRead)):
+    with (get(f"format=csv&length=1s&fill=true&price=bid&to={day}T23:00Z") as response,
+          pytest.raises((OSError, http.client.IncompleteRead))):
         response.read()
-    words = "--bars", "1s", "--price", "bid", "--fill", "--from", day + "T00:00Z", "--to", day + "T12:00Z"
+    words = "--bars", "1s", "--price", "bid", "--fill", "--to", day + "T23:00Z"
     for where in [], ["--dir", node.data]:
         done = node.cli("query", *words, "--format", "parquet", *where, code=None)
         assert done.returncode != 0 and b"two currencies" in done.stderr and not done.stdout[4:].endswith(b"PAR1")

@@ -161,8 +161,7 @@ def test_stored_bars(node):
     expect_equal(bars(node, "DAILY", "1d")[0], "2024-03-08T05:00Z,8,10,7,9,10,0", "as they are stored")
     send(node, "KLINE", bar("2024-11-06 00:00", 1, "1h"), kind="bar")
     send(node, "ACROSS", bar("2024-11-05 09:58", 1, "5m"), kind="bar")
-    for symbol, length, why in (("DAILY", "1h", "does not divide"), ("KLINE", "1d", "another length"),
-                                ("ACROSS", "1h", "lies in two periods")):
+    for symbol, length, why in ("DAILY", "1h", "does not divide"), ("ACROSS", "1h", "lies in two periods"):
         status, body = get(node, symbol=symbol, length=length)
         expect(status == 400 and why in body, status, body)
     expect_equal(bars(node, "KLINE", '1d --where {"lengthNs":[3600000000000]}'),

@@ -227,7 +227,7 @@ def test_described():
     node.set("bars.calendar", "us_equities")  # no calendar lists the venues of its sources
     examples = {"symbols": "SYM1,SYM2", "quote-age-max": "5s",
                 "calendar": "us_equities", "conditions": "cta", "listing-venue": "XNYS", "vwap": "true",
-                "with-stored": "false",
+                "with-stored": "false", "local-midnight": "true",
                 "group-by": "source",
                 "fill": "false", "producer": "feed-1", "skip": 1, "reason": "bad_request", "address": "127.0.0.1",
                 "identity": "feed-1", "id": "t-1", "transport": "http",
@@ -264,6 +264,8 @@ def test_described():
                 query += "&" * bool(query) + FEEDS
             if query.startswith(("calendar=", "listing-venue=")):
                 query += "&conditions=utp"
+            if query.startswith("local-midnight="):
+                query += "&time-zone=UTC"
             if query.startswith(("quote-age-max=", "quote-ties=")):
                 query += "&with-quote=true&columns=price"
             url = target + ("?" + query if query else "")

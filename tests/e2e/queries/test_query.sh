@@ -75,7 +75,7 @@ exits 0 query "${day[@]}" --where '{"price": [{"numeric": [">", 106]}]}' --count
 expect "$(cat "$work/out")" 857 "events that match a pattern"
 expect "$(query --type TRADE --count)" "$(query --type trade --count)" "trades, as an event is printed"
 expect "$(query --from 2020-06-01T14:30Z --to 2020-06-01T14:31Z --count)" 600 "events of a minute, as a bar is printed"
-exits 0 query --symbol aapl
+exits 0 query --symbol AAPL --to 2000-01-01T00:00Z
 expect "$(cat "$work/out" "$work/err")" "" "what a program gets when there are no events"
 exits 0 "$python" -c 'import pty, sys; sys.exit(pty.spawn(sys.argv[1:]))' "$bin/sluice" query --dir "$data" --symbol aapl
 says 'there are no such events'

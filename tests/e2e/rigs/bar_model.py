@@ -185,10 +185,14 @@ class Question:
                 "trades": sum(t.trades for t in counted),
                 "vwap": round(sum(t.price * t.size for t in counted) / volume, 18) if volume else None}
 
-    def fill(self, bars, market):
+    def close_before(self, symbol, ticks):
+        options = {name: value for name, value in self.options.items() if name not in ("from", "fill")}
+        earlier = Question({**options, "symbol": symbol, "to": self.begin}, self.least).answer(ticks)
+        return next((row[5] for row in reversed(earlier) if row[5] is not None), None)
+
+    def fill(self, bars, market, close):
         step = 1800 * S if self.length % (1800 * S) == 0 else 60 * S
         times = {self.period(market, ns) for ns in range(self.begin, self.options["to"], step)} - {None}
-        close = None
         for ns in sorted(times | set(bars)):
             bar = bars.setdefault(ns, {"open": None, "close": None, "high": None, "low": None, "volume": 0,
                                        "trades": 0, "vwap": None})
@@ -197,8 +201,8 @@ class Question:
                 bar.update(open=close, close=close, high=max(prices), low=min(prices))
             close = bar["close"]
 
-    def answer(self, ticks):
-        ticks, rows = self.select(ticks), []
+    def answer(self, sent):
+        ticks, rows = self.select(sent), []
         columns = ["open", "high", "low", "close"] + (["trades"] if "price" in self.options else ["volume", "trades"])
         for symbol in sorted({t.symbol for t in ticks}):
             own = [t for t in ticks if t.symbol == symbol]
@@ -208,8 +212,10 @@ class Question:
                     if t.ns >= self.begin and (self.has_price(t) or not self.has(t, "MQ9")):
                         by_time[self.time_of(t)][i].append(t)
             bars = {ns: self.bar(*both) for ns, both in by_time.items()}
-            if bars and "fill" in self.options:
-                self.fill(bars, self.market(own[0]))
+            if "fill" in self.options:
+                close = self.close_before(symbol, sent)
+                if bars or (close is not None and "symbol" in self.options):
+                    self.fill(bars, self.market(own[0]), close)
             rows += [(ns, symbol, *(bars[ns][c] for c in columns + ["vwap"] * ("vwap" in self.options)))
                      for ns in sorted(bars)]
         return rows

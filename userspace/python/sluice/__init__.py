@@ -16,7 +16,7 @@ from ._client import Client
 from ._errors import (AccessError, BarWarning, BookWarning, CutWarning, DataError, DateWarning, Error, GapWarning,
                       HiddenRowsWarning, IncompleteError, InUseError, LoadRange, MisfitWarning, PrecisionWarning,
                       Refusal, RefusedError, RequestError, RetentionError, RollbackError, SendResult, StaleWarning,
-                      TLSError, UnavailableError, UpgradeError, WindowFullError, WithdrawalError)
+                      SymbolWarning, TLSError, UnavailableError, UpgradeError, WindowFullError, WithdrawalError)
 from ._event import Event, Level
 from ._follow import Following
 from ._group import Assignment, GrantedShare
@@ -30,8 +30,8 @@ __all__ = ["AccessError", "Answer", "Assignment", "BarWarning", "Batch", "Batche
            "CutWarning", "DataError", "DateWarning", "Error", "Event", "Following", "GapWarning", "GrantedShare",
            "HiddenRowsWarning", "InUseError", "IncompleteError", "Level", "LoadRange", "MisfitWarning",
            "PrecisionWarning", "Producer", "Refusal", "RefusedError", "RequestError", "RetentionError", "RollbackError",
-           "SendResult", "Span", "StaleWarning", "Subscription", "TLSError", "TableBatch", "TableBatches",
-           "UnavailableError", "UpgradeError", "WindowFullError", "Withdrawal", "WithdrawalError",
+           "SendResult", "Span", "StaleWarning", "Subscription", "SymbolWarning", "TLSError", "TableBatch",
+           "TableBatches", "UnavailableError", "UpgradeError", "WindowFullError", "Withdrawal", "WithdrawalError",
            "lean_actions"]
 
 # protoc writes a program's own classes to sluice.v1, which this package must not hide.

@@ -6,10 +6,11 @@ import re
 import warnings
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
-from urllib.parse import quote_plus
+from urllib.parse import quote_plus, unquote
 
 from ._errors import (AccessError, BarWarning, BookWarning, CutWarning, DateWarning, Error, GapWarning,
-                      IncompleteError, MisfitWarning, RequestError, StaleWarning, UnavailableError, require)
+                      IncompleteError, MisfitWarning, RequestError, StaleWarning, SymbolWarning, UnavailableError,
+                      require)
 from ._http import Response, request
 from ._network import Address, Cluster, Patience
 from ._progress import Progress
@@ -64,6 +65,15 @@ def with_symbols_in_body(parameters: list[tuple[str, str]]) -> tuple[list[tuple[
     if len(lines) <= URL_SYMBOLS_MAX:
         return parameters, b""
     return [pair for pair in parameters if not fits_line(*pair)] + [("symbols-file", "body")], "".join(lines).encode()
+
+
+def unknown_symbols(count: int, header: str) -> SymbolWarning:
+    symbols = tuple(unquote(name) for name in header.split(",") if name)
+    more = f" and {count - len(symbols)} more" if count > len(symbols) else ""
+    warning = SymbolWarning(f"unknown symbol{'s' * (count > 1)}, of which the log has no event at any time: "
+                            f"{', '.join(map(repr, symbols))}{more}")
+    warning.symbols = symbols
+    return warning
 
 
 class Answer:
@@ -206,6 +216,8 @@ class Answer:
                     warnings.warn(OTHER_QUOTES[code], BookWarning, 4)
                 if code in BAR_WARNINGS:
                     warnings.warn(BAR_WARNINGS[code], BarWarning, 4)
+            if count := response.getheader("Sluice-Unknown-Count"):
+                warnings.warn(unknown_symbols(int(count), response.getheader("Sluice-Unknown-Symbols", "")), None, 4)
             lag = response.getheader("Sluice-Lag-Ms", "0")
             if self._warns_of_lag and ("stale" in codes or not lag.isdigit() or int(lag) > LAG_TOLD_MS):
                 behind = f"may be {int(lag) / 1000:.1f} s behind" if lag.isdigit() else "has not heard from a leader"

@@ -129,6 +129,11 @@ class BookWarning(UserWarning):
     the query takes quotes, or the reverse."""
 
 
+class SymbolWarning(UserWarning):
+    """The log has no event of some symbols of the query, at any time. `symbols` has the first of them."""
+    symbols: tuple[str, ...] = ()
+
+
 class CutWarning(UserWarning):
     """A bar may lack events, because the range begins or ends within its period."""
 

@@ -109,6 +109,8 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
         FLAG_CHOICE(request.bar_session, "pre|regular|post|extended", .min = 1, \
                     .takes = "regular, pre, post or extended"), \
         "only regular, pre, post or extended hours; bars begin when it opens") \
+    ROW(BARS, "local-midnight", NULL, FLAG_BOOL(request.bar_local_midnight), \
+        "count bars shorter than a day from midnight in the time zone") \
     ROW(BARS, "calendar", "NAME", \
         FLAG_CALL(request, bars_take_calendar, \
                   .takes = "the name of a calendar, like us_equities"), \
@@ -124,7 +126,8 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
         "bars of quotes: bid, ask, mid or spread") \
     ROW(BARS, "vwap", NULL, FLAG_BOOL(request.bar_vwap), "add the volume-weighted average price") \
     ROW(BARS, "fill", NULL, FLAG_BOOL(request.bar_fill), \
-        "fill empty periods with the close before them") \
+        "fill empty periods with the close before them; with --calendar, only\n" \
+        "those in which that market trades") \
     ROW(BARS, "with-stored", NULL, FLAG_BOOL(request.bar_with_stored), \
         "refuse stored bars that do not fit the length, instead of a warning") \
     HEADING("\nLimits:") \

@@ -34,7 +34,8 @@ const char *http_cors_lines(const struct config_cors *c, struct http_text origin
         snprintf(ret, HTTP_CORS_BYTES,
                  "Access-Control-Allow-Origin: %s\r\nAccess-Control-Expose-Headers: Retry-After, "
                  "Sluice-Cut, Sluice-Fault, Sluice-Gaps, Sluice-Lag-Ms, Sluice-Lost, "
-                 "Sluice-Resume-After, Sluice-Warning, Sluice-Warnings\r\n"
+                 "Sluice-Resume-After, Sluice-Unknown-Count, Sluice-Unknown-Symbols, "
+                 "Sluice-Warning, Sluice-Warnings\r\n"
                  "Vary: Origin\r\n",
                  allowed);
     else if (c->origins.n > 0) /* a cache must not give this answer to a page that is allowed */

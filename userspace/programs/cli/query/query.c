@@ -3,6 +3,7 @@
  * makes bars of trades.
  */
 #include "cli/common/type_names.h"
+#include "base/text.h"
 #include "cli/query/query.h"
 
 #include <inttypes.h>
@@ -96,6 +97,19 @@ static int tell_of_books(const struct query_options *o, const sluice_v1_QueryEnd
                      end->doubtful_books, end->events);
 }
 
+static void warn_of_unknown(const sluice_v1_QueryEnd *end)
+{
+    fprintf(stderr, "sluice: warning: unknown symbol%s, of which the log has no event at any time:",
+            end->unknown_count > 1 ? "s" : "");
+    for (pb_size_t i = 0; i < end->unknown_symbols_count; i++) {
+        fputs(i > 0 ? ", " : " ", stderr);
+        text_json_print(stderr, end->unknown_symbols[i]);
+    }
+    if (end->unknown_count > end->unknown_symbols_count)
+        fprintf(stderr, " and %" PRIu32 " more", end->unknown_count - end->unknown_symbols_count);
+    fputc('\n', stderr);
+}
+
 int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end, bool is_written)
 {
     const uint64_t rounded =
@@ -145,6 +159,8 @@ int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end, bo
     warn_of_withdrawn(end);
     if (end->has_other_quotes)
         warn_of_other_quotes(&o->request);
+    if (end->unknown_count > 0 && (o->event == NULL || o->request.market != 0))
+        warn_of_unknown(end); /* not for a tail or a replay, which may ask again and again */
     if (end->is_stale)
         fputs("sluice: events may be missing: the range reaches beyond what this node knows\n",
               stderr);

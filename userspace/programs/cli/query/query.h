@@ -16,7 +16,7 @@ struct query_options {
     struct cli_options common;
     const char *dir; /* NULL: a node is asked */
     const char *zone;
-    const struct zone *bar_zone; /* only if request.bar_zone is set */
+    const struct zone *bar_zone; /* that of request.bar_zone, for bars of whole days */
     const char *from, *to, *as_of, *after, *where, *conditions, *times_file;
     const char *type[32];
     unsigned types;

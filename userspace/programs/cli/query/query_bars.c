@@ -58,6 +58,7 @@ int query_bars_end(struct query_options *o)
     else
         wrong = !bars_have_options(r) ? NULL
                                       : "--session, --calendar, --conditions, --listing-venue, "
-                                        "--price, --vwap, --fill and --with-stored are for --bars";
+                                        "--local-midnight, --price, --vwap, --fill and "
+                                        "--with-stored are for --bars";
     return wrong != NULL ? cli_usage("%s", wrong) : CLI_OK;
 }

@@ -14,6 +14,7 @@
 #include "cli/query/query.h"
 #include "cli/query/query_progress.h"
 #include "cluster/disk/tiers.h"
+#include "query/answer/unknown_symbols.h"
 #include "store/gaps/list.h"
 #include "query/answer/answer.h"
 #include "query/bars/dates.h"
@@ -220,8 +221,11 @@ int query_local(struct query_options *o)
         from.gaps.arg = from.gaps.arg ?: read_gaps(o, log);
         result.gaps = MAX(result.gaps, gaps_count(from.gaps.arg, &question));
     }
-    if (e >= 0)
+    end = end_of(&result);
+    if (e >= 0) {
         warn_of_doubt(o, &from);
+        unknown_symbols_find(from.parts, from.last, &o->request, &o->watch, &end);
+    }
     free(from.gaps.arg);
     free(withdrawn);
     parts_close(from.parts);
@@ -235,6 +239,5 @@ int query_local(struct query_options *o)
     }
     if (result.has_unread_dates)
         fputs("sluice: warning: " DATES_UNREAD_WARNING "\n", stderr);
-    end = end_of(&result);
     return query_ended(o, &end, false);
 }

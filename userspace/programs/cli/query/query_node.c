@@ -157,6 +157,8 @@ static void make_request(struct admin_request *ask, const struct query_options *
         ask->query.what = sluice_v1_QueryRequest_What_BARS_OF_MONTHS;
     if (o->request.bar_with_stored)
         ask->query.what = sluice_v1_QueryRequest_What_BARS_WITH_STORED;
+    if (o->request.bar_local_midnight)
+        ask->query.what = sluice_v1_QueryRequest_What_BARS_FROM_MIDNIGHT;
     if (o->request.withdrawal != 0)
         ask->query.what = sluice_v1_QueryRequest_What_WITHDRAWN_EVENTS;
     if (o->request.quote_age_ms_max > 0)

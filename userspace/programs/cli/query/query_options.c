@@ -222,12 +222,16 @@ static int read_as_of(struct query_options *o, uint64_t now_ns)
 static int read_bar_zone(struct query_options *o)
 {
     sluice_v1_QueryRequest *r = &o->request;
-    const bool has_days = r->bar_minutes > 0 && r->bar_minutes % 1440 == 0;
+    const struct zone *zone = NULL;
     const char *name = "";
-    const int rc = (o->zone != NULL ? has_days : bars_need_zone(r))
-                       ? times_chosen_zone(&o->bar_zone, &name)
-                       : CLI_OK;
+    const int rc =
+        r->what == sluice_v1_QueryRequest_What_BARS && (o->zone != NULL || bars_need_zone(r))
+            ? times_chosen_zone(&zone, &name)
+            : CLI_OK;
 
+    if (r->bar_local_midnight && o->dir == NULL && strcmp(name, "local") == 0)
+        return cli_usage("the node may have another local zone: give --time-zone with a name");
+    o->bar_zone = bars_length_s(r) % 86400 == 0 ? zone : NULL;
     r->bar_zone_is_default = o->zone == NULL && name[0] != '\0';
     snprintf(r->bar_zone, sizeof r->bar_zone, "%s", name);
     return rc;

@@ -37,7 +37,7 @@ struct bar {
     const struct calendar *calendar; /* of its first event */
     uint32_t currency;               /* as a code of traits.h */
     uint32_t symbol : BAR_SYMBOL_BITS;
-    bool has_ticks : 1; /* trades or quotes count in it */
+    bool has_ticks : 1; /* trades, quotes or the shorter of several lengths count in it */
     /* It has a symbol's trades before the range or the window, or those after the window. It is not
      * part of the answer. */
     bool is_outside : 1;
@@ -146,5 +146,14 @@ int bar_add_conditional(struct bar_set *s, struct bar *b, struct bar_price price
 
 /* Puts the bars in order, and decides about the conditional prices. */
 int bar_set_end(struct bar_set *s, const struct names *symbols);
+
+/* After bar_set_end(): the earliest bar of a symbol, or NULL. */
+static inline const struct bar *bar_set_first(const struct bar_set *s, uint32_t symbol)
+{
+    const struct bar_series *series = symbol < s->symbols ? &s->series[symbol] : NULL;
+    const uint32_t bars = series != NULL ? series->rising + series->lates : 0;
+
+    return bars > 0 ? &s->at[s->order[series->place - bars]] : NULL;
+}
 
 #endif

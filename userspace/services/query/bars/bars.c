@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/text.h"
 #include "base/text_fault.h"
@@ -16,10 +17,12 @@
 #include "query/bars/giving.h"
 #include "query/bars/options.h"
 #include "query/bars/pieces.h"
+#include "query/bars/search.h"
 
-#define DAY_NS         (PERIODS_DAY_S * NS_PER_S)
-#define PAUSE_NS_MIN   (DAY_NS / 2) /* between two days of UTC that nobody has chosen */
-#define REFUSE(m, ...) text_refuse((m)->error, BARS_ERROR_BYTES, __VA_ARGS__)
+#define DAY_NS           (PERIODS_DAY_S * NS_PER_S)
+#define PAUSE_NS_MIN     (DAY_NS / 2) /* between two days of UTC that nobody has chosen */
+#define LOOK_BACK_GROWTH 4u
+#define REFUSE(m, ...)   text_refuse((m)->error, BARS_ERROR_BYTES, __VA_ARGS__)
 static_assert(BARS_ERROR_BYTES == MAKING_ERROR_BYTES && BARS_ERROR_BYTES >= ZONE_ERROR_BYTES,
               "the sentences fit");
 
@@ -61,6 +64,7 @@ struct bars {
         bool asks_conditions;
     } whole;
     bool knows_trades; /* making.answer_has_trades */
+    bool has_carried;  /* an earlier window has begun the current symbol */
     struct pieces pieces;
     struct giving giving;
     struct query_result notes; /* of the calls before */
@@ -153,8 +157,8 @@ static int choose_conditions(struct bars *a)
 {
     struct making *m = &a->making;
     sluice_v1_QueryRequest *r = &a->request;
-    const bool lacks_session =
-        r->bar_calendar[0] != '\0' && r->bar_session == sluice_v1_QueryRequest_Hours_ALL_DAY;
+    const bool lacks_session = r->bar_calendar[0] != '\0' && !r->bar_fill &&
+                               r->bar_session == sluice_v1_QueryRequest_Hours_ALL_DAY;
     int e = 0;
 
     m->asks_conditions = r->bar_conditions[0] == '\0';
@@ -167,7 +171,7 @@ static int choose_conditions(struct bars *a)
     if (r->bar_price == sluice_v1_QueryRequest_Price_TRADED && making_takes_ticks(m) &&
         (e = making_conditions(m)) < 0)
         return e;
-    return REFUSE(m, lacks_session ? "a calendar needs a session or conditions"
+    return REFUSE(m, lacks_session ? "a calendar needs a session, fill or conditions"
                                    : "a listing venue needs conditions, like cta or utp");
 }
 
@@ -190,8 +194,11 @@ static int take_rules(struct bars *a)
         e = zone_open(&a->zone, r->bar_zone, m->error);
     if (e < 0)
         return e;
+    if (r->bar_local_midnight && a->zone == NULL)
+        return REFUSE(m, "local midnight needs a zone: give --time-zone, " SETTINGS_ZONE_ADVICE);
     m->periods = (struct periods){ bars_length_s(r), r->bar_from_monday, a->zone,
-                                   sessions[r->bar_session], r->bar_months };
+                                   sessions[r->bar_session], .months = r->bar_months };
+    m->periods.follows_clocks = r->bar_local_midnight && !periods_are_days(&m->periods);
     m->set.has_turnover = r->bar_vwap;
     m->query.from_ns = a->from_ns;
     m->query.to_ns = a->to_ns;
@@ -199,7 +206,8 @@ static int take_rules(struct bars *a)
                            ? sluice_v1_EventType_QUOTE
                            : sluice_v1_EventType_TRADE;
     m->listing_venue = UINT32_MAX;
-    if ((has_conditions || m->periods.sessions != 0) && m->calendars == NULL)
+    if ((has_conditions || m->periods.sessions != 0 || r->bar_calendar[0] != '\0') &&
+        m->calendars == NULL)
         e = take_calendars(a, a->wanted->calendars);
     if (e == 0)
         take_range(m);
@@ -218,6 +226,22 @@ static int take_table(struct bars *a)
     strcpy(a->request.bar_conditions,
            settings_conditions_name(a->making.choices.chosen.conditions));
     return take_rules(a);
+}
+
+static int take_request(struct bars *a)
+{
+    struct making *m = &a->making;
+
+    a->from_ns = a->query->from_ns;
+    a->to_ns = a->query->to_ns;
+    m->request = &a->request;
+    m->names_symbols = a->query->symbols > 0;
+    m->names_tape = conditions_is_shipped(a->request.bar_conditions);
+    m->names_table = a->request.bar_conditions[0] != '\0' &&
+                     strcmp(a->request.bar_conditions, CONDITIONS_NO_TABLE) != 0;
+    const int e = take_rules(a);
+
+    return e == -ERESTART ? take_table(a) : e;
 }
 
 /* Gives `making` the query of the whole answer, and returns it. */
@@ -246,10 +270,10 @@ static int make(struct making *m)
 
     if (m->from_ns >= m->query.to_ns) /* as for a holiday, whose trades have a later date */
         return 0;
-    const bool of_both = of_trades && making_takes_stored(m) && stored_may_count(m);
+    const bool of_both = of_trades && making_takes_stored(m) && making_may_count_stored(m);
 
     e = of_trades ? amendments_find(m) : 0;
-    if (e == 0 && of_both)
+    if (e == 0 && (of_both || m->compares_lengths))
         e = stored_cover(m);
     if (e == 0 && !of_stored)
         e = ticks_add(m);
@@ -295,13 +319,13 @@ static int find_trades(struct bars *a)
     if (!piece->outlook.has_stored || !making_takes_ticks(m) || pieces_is_whole(&a->pieces))
         return 0;
     if (!a->knows_trades)
-        e = stored_has_trades(m, &m->answer_has_trades);
+        e = making_has_trades(m, &m->answer_has_trades);
     a->knows_trades = e == 0;
     if (e != 0 || !piece_is_window(piece) || m->window_symbol != TRADED_UNKNOWN)
         return e;
     m->query.symbols = 1;
     m->query.symbol[0] = a->pieces.survey.symbols.at[piece->first];
-    e = stored_has_trades(m, &has_trades);
+    e = making_has_trades(m, &has_trades);
     m->window_symbol = has_trades ? TRADED_SOMETIME : TRADED_NEVER;
     return e;
 }
@@ -317,20 +341,198 @@ static int attempt(struct bars *a)
 }
 
 /* Makes the bars of the current piece, which becomes smaller if it has too many bars or cancels. */
-static int make_piece(struct bars *a)
+static int make_bars(struct bars *a)
 {
     struct query_result *result = a->making.result;
     const struct query_result before = *result;
-    int e = attempt(a);
+    int e;
 
-    while (e == -ERESTART || e == -E2BIG || (e == -EMLINK && a->pieces.piece.n != 1)) {
+    a->making.compares_lengths = false;
+    e = attempt(a);
+    while (e == STORED_COMPARE || e == -ERESTART || e == -E2BIG ||
+           (e == -EMLINK && a->pieces.piece.n != 1)) {
         *result = before;
-        e = e == -ERESTART ? take_table(a) : pieces_divide(&a->pieces, whole(a));
-        if (e != 0)
+        a->making.compares_lengths = e == STORED_COMPARE;
+        if (e != STORED_COMPARE &&
+            (e = e == -ERESTART ? take_table(a) : pieces_divide(&a->pieces, whole(a))) != 0)
             return e;
         e = attempt(a);
     }
     return e;
+}
+
+/* --- the close before the range --------------------------------------------------------------- */
+
+static int by_name(const void *a, const void *b) { return strcmp(a, b); }
+
+/* Lists the piece's symbols that need one. A named symbol may have no bar in the range. */
+static int list_carried(struct making *m)
+{
+    const bool fills_quiet = m->names_symbols && m->asked.to_ns < UINT64_MAX;
+
+    for (uint32_t i = 0; fills_quiet && i < m->query.symbols; i++) {
+        const char *name = query_symbols(&m->query)[i].text;
+
+        if (names_get(&m->symbols, 0, name, strlen(name)) < 0)
+            return -ENOMEM;
+    }
+    for (uint32_t i = 0; i < m->symbols.n; i++) {
+        const struct bar *first = bar_set_first(&m->set, i);
+
+        if (first != NULL ? !giving_lacks_close(m, first) : !fills_quiet)
+            continue;
+        if (!ALLOC_GROW(m->carried, m->carried_room, m->carried_n + 1))
+            return -ENOMEM;
+        m->carried[m->carried_n] = (struct carried){ .symbol = i };
+        strcpy(m->carried[m->carried_n++].name.text, m->symbols.at[i].text);
+    }
+    if (m->carried_n > 0)
+        qsort(m->carried, m->carried_n, sizeof *m->carried, by_name);
+    return 0;
+}
+
+/* Takes each symbol's last close from a piece of earlier bars, and the warnings about those. */
+static void take_closes(struct making *m, const struct making *earlier)
+{
+    const struct bar_set *s = &earlier->set;
+    struct carried *c = NULL;
+
+    for (uint32_t i = 0, symbol = UINT32_MAX; i < s->ordered; i++) {
+        const struct bar *b = &s->at[s->order[i]], *first;
+
+        if (b->symbol != symbol)
+            c = bsearch(earlier->symbols.at[b->symbol].text, m->carried, m->carried_n, sizeof *c,
+                        by_name);
+        symbol = b->symbol;
+        if (c == NULL || !b->has_open_close)
+            continue;
+        first = bar_set_first(&m->set, c->symbol) ?: b;
+        c->has_close = true;
+        c->close = b->close.price;
+        c->calendar = m->periods.sessions != 0 ? first->calendar : NULL;
+        m->result->bar_warnings |= earlier->result->bar_warnings;
+        if (making_has_assumed_utc(earlier, b))
+            making_warn(m, BARS_UTC_DAYS);
+    }
+}
+
+/* Makes the bars of q, which ends where the range begins, by the same rules. */
+static int look_back(struct bars *a, const struct query *q, struct query_result *result)
+{
+    struct making *m = &a->making;
+    struct bars *earlier = calloc(1, sizeof *earlier);
+    int e;
+
+    if (earlier == NULL)
+        return -ENOMEM;
+    earlier->query = q;
+    earlier->wanted = a->wanted;
+    earlier->request = *a->wanted->request;
+    earlier->request.to_date = a->request.from_date;
+    earlier->request.from_date = 0;
+    earlier->request.limit = 0;
+    earlier->making = (struct making){ .parts = m->parts,
+                                       .result = result,
+                                       .error = m->error,
+                                       .calendars = m->calendars,
+                                       .calendar = m->calendar,
+                                       .unlisted = m->unlisted,
+                                       .choices = m->choices,
+                                       .looks_back = true };
+    e = take_request(earlier) ?: pieces_begin(&earlier->pieces, whole(earlier));
+    while ((e = e ?: make_bars(earlier)) == 0) {
+        take_closes(m, &earlier->making);
+        if (pieces_is_last(&earlier->pieces))
+            break;
+        e = pieces_next(&earlier->pieces, whole(earlier), earlier->making.set.ordered);
+    }
+    bars_free(earlier);
+    const size_t used = strlen(m->error);
+
+    if (e == -EINVAL)
+        snprintf(m->error + used, BARS_ERROR_BYTES - used,
+                 " (--fill needs the close before --from)");
+    return e;
+}
+
+static int note_end(void *ret_ns, const struct event_out *event)
+{
+    *(uint64_t *)ret_ns = event->time_ns + 1;
+    return 1;
+}
+
+/* Moves *ns back to just after the last event that may make a bar of q, or to 0. */
+static int skip_quiet_time(const struct making *m, struct query q, uint64_t *ns,
+                           struct query_result *result)
+{
+    struct query_reader to = { .newest_first = true, .limit = 1, .each = note_end, .arg = ns };
+
+    q.types = 0;
+    if (making_takes_ticks(m))
+        q.type[q.types++] = m->query.type[0];
+    if (making_takes_stored(m))
+        q.type[q.types++] = sluice_v1_EventType_BAR;
+    q.match = NULL;
+    q.from_ns = 0;
+    q.to_ns = *ns;
+    *ns = 0;
+    return search_read(NULL, m->parts, &q, &to, result);
+}
+
+/* Lets q name the symbols that still lack a close. Returns false if there are none. */
+static bool name_lacking(const struct making *m, struct watch_list *list, struct query *q)
+{
+    list->n = 0;
+    for (const struct carried *c = m->carried; c < m->carried + m->carried_n; c++)
+        if (!c->has_close)
+            list->at[list->n++] = c->name;
+    if (list->n > 0)
+        query_watch(q, list);
+    return list->n > 0;
+}
+
+/* Looks back in growing rounds. A round begins with a period, so that it takes the same stored bars
+ * as a longer range would. */
+static int find_closes(struct bars *a)
+{
+    struct making *m = &a->making;
+    struct query_result result = { .events_read = m->result->events_read };
+    struct watch_list lacking = { 0 };
+    struct query q = *a->query;
+    uint64_t from_ns = a->whole.from_ns;
+    uint64_t width_ns = MAX(periods_longest_ns(&m->periods), INDEX_MINUTE_NS);
+    int e = ALLOC_GROW(lacking.at, lacking.room, m->carried_n) ? 0 : -ENOMEM;
+
+    q.to_ns = a->from_ns;
+    while (e == 0 && from_ns > 0 && name_lacking(m, &lacking, &q)) {
+        from_ns -= MIN(from_ns, width_ns);
+        if (m->periods.sessions == 0)
+            from_ns = periods_find(&m->periods, NULL, from_ns).from_ns;
+        q.from_ns = from_ns;
+        e = look_back(a, &q, &result);
+        if (e == 0 && name_lacking(m, &lacking, &q))
+            e = skip_quiet_time(m, q, &from_ns, &result);
+        width_ns = MIN(width_ns, UINT64_MAX / LOOK_BACK_GROWTH) * LOOK_BACK_GROWTH;
+    }
+    m->result->events_read = result.events_read;
+    m->result->late = result.late;
+    m->result->full = result.full;
+    watch_list_fini(&lacking);
+    return e;
+}
+
+static int make_piece(struct bars *a)
+{
+    struct making *m = &a->making;
+    int e = make_bars(a);
+
+    a->has_carried &= a->pieces.piece.from_ns != 0;
+    if (e != 0 || !making_carries(m) || a->has_carried || m->from_ns >= m->query.to_ns ||
+        a->whole.from_ns >= a->giving.now_ns)
+        return e;
+    e = list_carried(m);
+    a->has_carried = m->set.ordered > 0 || m->carried_n > 0;
+    return e != 0 || m->carried_n == 0 ? e : find_closes(a);
 }
 
 static void take_piece(const struct bars *a, struct giving *g)
@@ -391,17 +593,8 @@ static int begin(struct bars *a)
     int e;
 
     a->request = *a->wanted->request;
-    a->from_ns = a->query->from_ns;
-    a->to_ns = a->query->to_ns;
     a->giving = (struct giving){ .making = m, .now_ns = clock_unix_ns() };
-    m->request = &a->request;
-    m->names_symbols = a->query->symbols > 0;
-    m->names_tape = conditions_is_shipped(a->request.bar_conditions);
-    m->names_table = a->request.bar_conditions[0] != '\0' &&
-                     strcmp(a->request.bar_conditions, CONDITIONS_NO_TABLE) != 0;
-    e = take_rules(a);
-    if (e == -ERESTART)
-        e = take_table(a);
+    e = take_request(a);
     e = e ?: pieces_begin(&a->pieces, whole(a)) ?: make_piece(a) ?: unread_warn(m) ?: look_ahead(a);
     if (e == 0)
         take_piece(a, &a->giving);

@@ -43,7 +43,8 @@ static void note_cuts(const struct giving *g, const struct bar *b)
 {
     const struct making *m = g->making;
     uint64_t by_from_ns = g->cut_by_from_ns, by_to_ns = g->cut_by_to_ns;
-    const bool has_own_days = b->is_of_dates && !making_continues(m, b->symbol);
+    const bool has_own_days =
+        b->is_of_dates && !making_continues(m, b->symbol) && !making_mixes_lengths(m, b->symbol);
 
     if (has_own_days && g->range.from_date == 0 && g->range.from_ns > 0)
         by_from_ns = cut_of_dates(m, b->open.ns, g->range.from_ns);
@@ -72,7 +73,7 @@ void giving_presume_cuts(const struct making *m, uint64_t from_ns, uint64_t to_n
     const struct periods *p = &m->periods;
     /* A zone's day may be longer, and a session's auction or evening counts at another time. */
     const uint64_t slack_ns = p->sessions != 0 || periods_are_days(p) ? DAY_NS : 0;
-    const uint64_t length_ns = (uint64_t)p->length_s * NS_PER_S * MAX(31 * p->months, 1);
+    const uint64_t length_ns = periods_longest_ns(p) * MAX(31 * p->months, 1);
     const uint64_t lowest_ns = from_ns - MIN(from_ns, length_ns + slack_ns);
     struct giving g = { .making = m };
 
@@ -150,6 +151,16 @@ static uint64_t next_noted_ns(const struct giving *g, uint64_t until_ns)
     return MAX(until_ns, g->cut_by_to_ns - MIN(g->cut_by_to_ns, earlier_ns));
 }
 
+/* A session leaves out closed hours by itself. Without one, the request's calendar does. */
+static bool is_filled(struct giving *g, const struct period *p)
+{
+    const struct making *m = g->making;
+
+    if (m->periods.sessions != 0 || m->request->bar_calendar[0] == '\0')
+        return p->is_open;
+    return periods_have_trading(&m->periods, p, m->calendar, &g->fill_cursor);
+}
+
 /* Fills the periods of the current symbol that have a time below before_ns. */
 static int fill(struct giving *g, struct batch *to, uint64_t before_ns, uint64_t end_ns)
 {
@@ -164,7 +175,7 @@ static int fill(struct giving *g, struct batch *to, uint64_t before_ns, uint64_t
             break;
         g->at_ns = p.until_ns;
         empty.time_ns = p.time_ns;
-        if (p.is_open && p.time_ns >= g->next_ns) {
+        if (p.time_ns >= g->next_ns && is_filled(g, &p)) {
             e = give(g, to, &empty);
             g->at_ns = to != NULL ? p.until_ns : next_noted_ns(g, p.until_ns);
         }
@@ -187,17 +198,52 @@ static uint64_t period_time_ns(const struct making *m, const struct bar *b)
         .time_ns;
 }
 
-static void begin_symbol(struct giving *g, struct batch *to, const struct bar *b)
+bool giving_lacks_close(const struct making *m, const struct bar *first)
+{
+    const uint64_t period_ns = period_time_ns(m, first);
+    struct period p = { .until_ns = making_range(m, first->calendar).from_ns };
+    struct giving g = { .making = m };
+
+    do {
+        p = periods_seek(&m->periods, first->calendar, &g.cursor, p.until_ns);
+        if (p.is_open && p.time_ns >= period_ns)
+            return !first->has_open_close;
+    } while (!is_filled(&g, &p) && p.until_ns < UINT64_MAX);
+    return true;
+}
+
+/* first_ns: the time of its first bar, if the range has no beginning. */
+static void begin_symbol(struct giving *g, struct batch *to, uint32_t symbol, uint64_t first_ns)
 {
     if (to != NULL)
-        to->symbol = &g->making->symbols.at[b->symbol];
+        to->symbol = &g->making->symbols.at[symbol];
     g->has_symbol = true;
-    g->symbol = b->symbol;
-    g->name = g->making->symbols.at[b->symbol];
-    g->at_ns = g->range.from_ns ?: b->time_ns;
-    g->next_ns = g->range.from_ns > 0 ? 0 : b->time_ns;
+    g->symbol = symbol;
+    g->name = g->making->symbols.at[symbol];
+    g->at_ns = g->range.from_ns ?: first_ns;
+    g->next_ns = g->range.from_ns > 0 ? 0 : first_ns;
     g->has_close = false;
     g->close = 0;
+}
+
+/* Begins the next symbol with a carried close, unless that of the next bar comes before it. That
+ * bar may be NULL. Returns whether there was one. */
+static bool begin_carried(struct giving *g, struct batch *to, const struct bar *b)
+{
+    const struct making *m = g->making;
+
+    while (g->next_carried < m->carried_n && !m->carried[g->next_carried].has_close)
+        g->next_carried++;
+    const struct carried *c = g->next_carried < m->carried_n ? &m->carried[g->next_carried] : NULL;
+
+    if (c == NULL || (b != NULL && strcmp(c->name.text, m->symbols.at[b->symbol].text) > 0))
+        return false;
+    g->next_carried++;
+    use_calendar(g, c->calendar);
+    begin_symbol(g, to, c->symbol, 0);
+    g->has_close = true;
+    g->close = c->close;
+    return true;
 }
 
 static int end_symbol(struct giving *g, struct batch *to)
@@ -217,10 +263,12 @@ static int give_next(struct giving *g, struct batch *to, const struct bar *b)
     const uint64_t period_ns = m->request->bar_fill ? period_time_ns(m, b) : b->time_ns;
     int e;
 
+    if (!g->has_symbol && begin_carried(g, to, b))
+        return 0;
     if (!g->has_calendar || g->calendar != b->calendar)
         use_calendar(g, b->calendar);
     if (!g->has_symbol)
-        begin_symbol(g, to, b);
+        begin_symbol(g, to, b->symbol, b->time_ns);
     if (making_has_assumed_utc(m, b))
         making_warn(m, BARS_UTC_DAYS);
     e = m->request->bar_fill ? fill(g, to, period_ns, UINT64_MAX) : 0;
@@ -236,7 +284,7 @@ void giving_take_piece(struct giving *g, bool continues, bool is_open)
 {
     const struct bar_set *s = &g->making->set;
 
-    g->next = 0;
+    g->next = g->next_carried = 0;
     g->is_open = is_open;
     g->has_symbol &= continues;
     if (s->ordered > 0)
@@ -258,7 +306,9 @@ static int give_rest(struct giving *g, struct batch *to)
         __builtin_prefetch(ahead + 128);
         e = g->has_symbol && g->symbol != b->symbol ? end_symbol(g, to) : give_next(g, to, b);
     }
-    return e == 0 && g->has_symbol && !g->is_open ? end_symbol(g, to) : e;
+    while (e == 0 && (g->has_symbol || begin_carried(g, to, NULL)) && !g->is_open)
+        e = end_symbol(g, to);
+    return e;
 }
 
 int giving_run(struct giving *g, const struct bars_wanted *wanted)

@@ -16,13 +16,15 @@ struct giving {
     uint64_t now_ns; /* later periods are not filled */
     uint64_t given, steps;
     uint32_t next; /* in the order of the piece's bars */
-    bool is_open;  /* the next piece has more bars of the last symbol */
+    uint32_t next_carried;
+    bool is_open; /* the next piece has more bars of the last symbol */
     /* The range in one calendar, and the times of the bars that its bounds lie within. */
     bool has_calendar;
     const struct calendar *calendar;
     struct dated_range range;
     uint64_t cut_by_from_ns, cut_by_to_ns;
     struct periods_cursor cursor;
+    struct calendar_cursor fill_cursor;
     /* Of the current symbol: */
     bool has_symbol, has_close;
     uint32_t symbol; /* its number in the current piece */
@@ -45,6 +47,9 @@ static inline bool giving_is_at_limit(const struct giving *g)
 {
     return g->given > 0 && g->given == g->making->request->limit;
 }
+
+/* Does filling need an earlier close for the symbol whose first bar this is? */
+bool giving_lacks_close(const struct making *m, const struct bar *first);
 
 /* Notes each cut that the bars of events in [from_ns, to_ns) may have, before they are made. */
 void giving_presume_cuts(const struct making *m, uint64_t from_ns, uint64_t to_ns);

@@ -16,6 +16,8 @@
 #include "query/bars/search.h"
 #include "query/index/format/fields.h"
 
+#define DAY_NS (PERIODS_DAY_S * NS_PER_S)
+
 void making_clear(struct making *m)
 {
     bar_set_clear(&m->set);
@@ -26,7 +28,7 @@ void making_clear(struct making *m)
     m->cover = m->stale = (struct bar_cover){ 0 };
     for (uint32_t i = 0; i < m->stored_n; i++)
         free(m->stored[i].venue);
-    m->stored_n = m->stored_keys = 0;
+    m->stored_n = m->stored_keys = m->carried_n = 0;
     m->has_hidden_trades = m->continues_stored = m->has_stored_venues = false;
     free(m->contested.at);
     m->contested = (struct bar_cover){ 0 };
@@ -39,6 +41,7 @@ void making_fini(struct making *m)
     names_fini(&m->names);
     free(m->facts);
     free(m->stored);
+    free(m->carried);
 }
 
 /* --- an event --------------------------------------------------------------------------------- */
@@ -159,7 +162,7 @@ struct period making_days(const struct making *m, uint64_t ns)
 
 uint32_t making_date(const struct making *m, uint64_t ns, uint64_t length_ns)
 {
-    if (m->periods.sessions != 0 || length_ns < PERIODS_DAY_S * NS_PER_S)
+    if (m->periods.sessions != 0 || length_ns < DAY_NS)
         return 0;
     return dates_of_bar(ns, length_ns, making_offset_s(m, ns), m->choices.chosen.date);
 }
@@ -283,4 +286,97 @@ static int has_bars(void *arg, struct run *r)
 bool making_may_have_bars(struct parts *p, const struct query *q)
 {
     return run_query(p, q, &(struct query_result){ 0 }, has_bars, NULL) != 0;
+}
+
+/* --- stored bars beside trades ---------------------------------------------------------------- */
+
+struct stored_symbol *making_stored_symbol(struct making *m, uint32_t symbol)
+{
+    if (!ALLOC_GROW(m->stored, m->stored_room, symbol + 1))
+        return NULL;
+    while (m->stored_n <= symbol)
+        m->stored[m->stored_n++] = (struct stored_symbol){ 0 };
+    return &m->stored[symbol];
+}
+
+/* It has whole minutes and no pattern, so that summaries can answer. A daily bar of the range may
+ * have a timestamp up to a day outside it. */
+struct query making_stored_query(const struct making *m)
+{
+    const uint64_t around_ns = periods_are_days(&m->periods) ? DAY_NS : 0;
+    struct query q = m->query;
+
+    q.type[0] = sluice_v1_EventType_BAR;
+    q.from_ns = m->from_ns - MIN(m->from_ns, around_ns);
+    q.from_ns -= q.from_ns % INDEX_MINUTE_NS;
+    if (periods_are_days(&m->periods))
+        q.to_ns = MAX(q.to_ns, m->asked.to_ns);
+    q.to_ns = q.to_ns < UINT64_MAX - 2 * DAY_NS ? roundup(q.to_ns + around_ns, INDEX_MINUTE_NS)
+                                                : UINT64_MAX;
+    q.match = NULL;
+    q.hole = NULL;
+    q.events_read_max = 0;
+    return q;
+}
+
+bool making_may_count_stored(struct making *m)
+{
+    const struct query q = making_stored_query(m);
+    struct query_result result;
+
+    return making_may_have_bars(m->parts, &q) &&
+           (query_count(m->parts, &q, &result) < 0 || result.late || result.events > 0);
+}
+
+/* The counts are to be freed, also after an error. */
+static int count_trades(struct making *m, enum query_group group, struct query_count **counts,
+                        size_t *n)
+{
+    struct query q = m->query;
+    struct query_result result = { 0 };
+
+    q.from_ns = m->from_ns;
+    q.events_read_max = 0;
+    const int e = query_counts(m->parts, &q, group, counts, n, &result);
+
+    m->result->late = result.late;
+    return e ?: result.late;
+}
+
+int making_has_trades(struct making *m, bool *ret)
+{
+    struct query_count *counts = NULL;
+    size_t n = 0;
+    const int e = count_trades(m, GROUP_NONE, &counts, &n);
+
+    free(counts);
+    if (e == 0)
+        *ret = n > 0;
+    return e;
+}
+
+static int note_traded(struct making *m, const struct query_name *name)
+{
+    const int64_t number = names_get(&m->symbols, 0, name->text, strlen(name->text));
+    struct stored_symbol *symbol = number >= 0 ? making_stored_symbol(m, (uint32_t)number) : NULL;
+
+    if (symbol == NULL)
+        return -ENOMEM;
+    symbol->has_trades = m->continues_stored = true;
+    return 0;
+}
+
+int making_find_traded(struct making *m)
+{
+    struct query_count *counts = NULL;
+    size_t n = 0;
+    int e;
+
+    if (m->window_symbol != TRADED_UNKNOWN)
+        return m->window_symbol == TRADED_SOMETIME ? note_traded(m, &m->query.symbol[0]) : 0;
+    e = count_trades(m, GROUP_SYMBOL, &counts, &n);
+    for (size_t i = 0; e == 0 && i < n; i++)
+        e = note_traded(m, &counts[i].name);
+    free(counts);
+    return e;
 }

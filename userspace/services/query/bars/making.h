@@ -44,10 +44,13 @@ static inline uint32_t detail_currency(const struct detail *d, uint32_t field)
 /* What stored.c has found out about a symbol before its trades are read. */
 struct stored_symbol {
     bool has_trades;
+    /* With making.compares_lengths: its shortest bar, and its longest one that fits the periods. */
+    uint64_t shortest_ns, longest_ns;
     uint32_t venues, venues_room;
     struct stored_venue {
-        uint32_t venue; /* feeds_venue() of some of its stored bars */
-        uint32_t key;   /* of their times in making.cover */
+        uint64_t length_ns; /* of some of its stored bars that fit; a month has 30 days */
+        uint32_t venue;     /* their feeds_venue() */
+        uint32_t key;       /* of their times in making.cover */
     } * venue;
 };
 
@@ -60,6 +63,15 @@ struct name_facts {
     bool is_surveyed;
     /* These say whether any of the source's trades so far had that. */
     bool has_trades, has_conditions, has_attributes;
+};
+
+/* A symbol whose first filled periods need the close before the range. */
+struct carried {
+    struct query_name name; /* it is the first member, by which they are sorted */
+    bool has_close;
+    uint32_t symbol;
+    const struct calendar *calendar;
+    __int128 close;
 };
 
 #define MAKING_ERROR_BYTES YAML_ERROR_BYTES
@@ -85,11 +97,13 @@ struct making {
     bool asks_conditions; /* nobody has chosen a table or `none` so far */
     struct choices choices;
     uint32_t listing_venue; /* UINT32_MAX: none */
+    bool looks_back;        /* it only searches for the closes that another query carries */
 
     /* Stored bars depend on these facts about the whole request, which a piece's query lacks. */
     bool names_symbols;     /* the request does */
     bool answer_has_trades; /* false also if the piece is the whole answer */
     enum { TRADED_UNKNOWN, TRADED_NEVER, TRADED_SOMETIME } window_symbol;
+    bool compares_lengths; /* this attempt at a piece follows a STORED_COMPARE */
 
     struct names names;       /* sources and venues */
     struct name_facts *facts; /* for the first of those */
@@ -112,6 +126,8 @@ struct making {
     struct bar_cover cover;
     struct bar_cover contested; /* by symbol: the whole minutes that may have second copies */
     struct bar_set set;
+    struct carried *carried;
+    uint32_t carried_n, carried_room;
 
     struct run run;
 };
@@ -127,6 +143,12 @@ static inline bool making_continues(const struct making *m, uint32_t symbol)
     return m->request->bar_with_stored || (symbol < m->stored_n && m->stored[symbol].has_trades);
 }
 
+/* Do shorter stored bars continue this symbol's longer ones? */
+static inline bool making_mixes_lengths(const struct making *m, uint32_t symbol)
+{
+    return symbol < m->stored_n && m->stored[symbol].longest_ns > m->stored[symbol].shortest_ns;
+}
+
 static inline bool making_takes_ticks(const struct making *m)
 {
     return m->request->types_count == 0 || m->request->types[0] != sluice_v1_EventType_BAR;
@@ -136,6 +158,12 @@ static inline bool making_takes_stored(const struct making *m)
 {
     return !making_takes_ticks(m) ||
            (m->request->types_count == 0 && m->query.type[0] == sluice_v1_EventType_TRADE);
+}
+
+/* Does the close before the range fill its first periods? */
+static inline bool making_carries(const struct making *m)
+{
+    return m->request->bar_fill && m->asked.from_ns > 0 && !m->looks_back;
 }
 
 /* Are the periods days of UTC, which the user has not chosen? */
@@ -230,6 +258,17 @@ int making_part_has(struct run *r, struct part *part, enum part_contents what);
 /* May the query's time have stored bars? The parts remember that, so this rarely opens a file. */
 bool making_may_have_bars(struct parts *p, const struct query *q);
 
+/* The query that finds all stored bars that may count, and some more. */
+struct query making_stored_query(const struct making *m);
+/* Has m->query any trade in the range? */
+int making_has_trades(struct making *m, bool *ret);
+/* May the query have stored bars? If not, it needs neither of their steps. */
+bool making_may_count_stored(struct making *m);
+/* Notes in m->stored which symbols have trades. */
+int making_find_traded(struct making *m);
+/* Adds the symbol to m->stored if it is new. Returns NULL without memory. */
+struct stored_symbol *making_stored_symbol(struct making *m, uint32_t symbol);
+
 /* --- venues.c --- */
 
 /* Finds the number and the calendar of the venue in that field. With sessions, it refuses a venue
@@ -252,14 +291,12 @@ int unread_warn(struct making *m);
 
 /* --- the steps --- */
 
+/* A step of stored.c has met a bar that does not fit, or a second length. The piece has to begin
+ * again with making.compares_lengths. */
+#define STORED_COMPARE (-EXDEV)
+
 /* amendments.c: finds the changes, and their stale minutes. */
 int amendments_find(struct making *m);
-/* stored.c: the query that finds all stored bars that may count, and some more. */
-struct query stored_query(const struct making *m);
-/* stored.c: has m->query any trade in the range? */
-int stored_has_trades(struct making *m, bool *ret);
-/* stored.c: may the query have stored bars? If not, it needs neither of their steps. */
-bool stored_may_count(struct making *m);
 /* stored.c: finds the symbols with trades, and m->cover. */
 int stored_cover(struct making *m);
 /* venues.c: refuses unknown venues whose date may begin before the range. */

@@ -111,6 +111,12 @@ const char *bars_options_end(sluice_v1_QueryRequest *r)
         return "bars cannot be that long";
     if (has_session && length_s > PERIODS_DAY_S && length_s % PERIODS_DAY_S != 0)
         return "bars of a session are shorter than a day, or have whole days";
+    if (r->bar_local_midnight && r->follow)
+        return "bars that follow take no local-midnight";
+    if (r->bar_local_midnight && has_session)
+        return "bars of a session begin when it opens, so they take no local-midnight";
+    if (r->bar_local_midnight && PERIODS_DAY_S % length_s != 0 && length_s % PERIODS_DAY_S != 0)
+        return "local-midnight needs a length that divides a day, like 30m or 4h";
     if (r->bar_with_stored && (r->types_count > 0 || r->bar_price != 0))
         return "with-stored combines stored bars and trades, so it takes no type or price";
     return check_type(r);
@@ -118,7 +124,7 @@ const char *bars_options_end(sluice_v1_QueryRequest *r)
 
 bool bars_need_zone(const sluice_v1_QueryRequest *r)
 {
-    return r->bar_minutes > 0 && r->bar_minutes % (PERIODS_DAY_S / 60) == 0 &&
+    return (r->bar_local_midnight || bars_length_s(r) % PERIODS_DAY_S == 0) &&
            r->bar_session == sluice_v1_QueryRequest_Hours_ALL_DAY;
 }
 
@@ -127,5 +133,5 @@ bool bars_have_options(const sluice_v1_QueryRequest *r)
     return r->bar_seconds != 0 || r->bar_from_monday || r->bar_session != 0 ||
            r->bar_calendar[0] != '\0' || r->bar_conditions[0] != '\0' ||
            r->bar_listing_venue[0] != '\0' || r->bar_price != 0 || r->bar_vwap || r->bar_fill ||
-           r->bar_with_stored;
+           r->bar_with_stored || r->bar_local_midnight;
 }

@@ -103,8 +103,41 @@ static struct period find_hours(unsigned sessions, const struct calendar *c, uin
     return hours;
 }
 
+/* The last moment up to s at which clocks with this offset show a multiple of the length. */
+static int64_t round_locally(const struct periods *p, int64_t s, int32_t offset_s)
+{
+    return round_down(p, s + offset_s) - offset_s;
+}
+
+/* Do the clocks show or skip a multiple of the length as they change at this moment? */
+static bool begins_at_change(const struct periods *p, int64_t s)
+{
+    const int32_t before_s = zone_offset_s(p->zone, s - 1), after_s = zone_offset_s(p->zone, s);
+
+    return round_down(p, s + after_s) >= s + MIN(before_s, after_s);
+}
+
+static struct period find_by_clocks(const struct periods *p, int64_t s)
+{
+    const struct zone_span z = zone_span(p->zone, s);
+    int64_t from_s = round_locally(p, s, z.offset_s), until_s = from_s + p->length_s;
+
+    if (from_s < z.from_s)
+        from_s = begins_at_change(p, z.from_s)
+                     ? z.from_s
+                     : round_locally(p, z.from_s - 1, zone_offset_s(p->zone, z.from_s - 1));
+    if (until_s >= z.until_s)
+        until_s =
+            begins_at_change(p, z.until_s)
+                ? z.until_s
+                : round_locally(p, z.until_s, zone_offset_s(p->zone, z.until_s)) + p->length_s;
+    return period_of(from_s, until_s);
+}
+
 static struct period find_without_sessions(const struct periods *p, uint64_t ns)
 {
+    if (p->follows_clocks)
+        return find_by_clocks(p, (int64_t)(ns / NS_PER_S));
     if (p->zone != NULL && periods_are_days(p))
         return find_days(p, p->zone, ns);
     const int64_t from_s = round_down(p, (int64_t)(ns / NS_PER_S));
@@ -119,7 +152,7 @@ static void move_cursor(const struct periods *p, const struct calendar *c,
 
     cursor->calendar = c;
     cursor->hours = p->sessions != 0 ? find_hours(p->sessions, c, ns) : all_time;
-    cursor->divides = cursor->hours.is_open && !periods_are_days(p) &&
+    cursor->divides = cursor->hours.is_open && !periods_are_days(p) && !p->follows_clocks &&
                       (p->sessions != 0 || (!p->from_monday && p->months == 0));
 }
 
@@ -147,6 +180,29 @@ struct period periods_seek(const struct periods *p, const struct calendar *c,
 struct period periods_find(const struct periods *p, const struct calendar *c, uint64_t ns)
 {
     return periods_seek(p, c, &(struct periods_cursor){ 0 }, ns);
+}
+
+static bool has_hours(const struct calendar *c, struct calendar_cursor *cursor,
+                      struct period within)
+{
+    for (uint64_t ns = within.from_ns; ns < within.until_ns; ns = cursor->until_ns)
+        if ((PERIODS_EXTENDED >> calendar_session_at(c, cursor, ns) & 1) != 0)
+            return true;
+    return false;
+}
+
+bool periods_have_trading(const struct periods *p, const struct period *period,
+                          const struct calendar *c, struct calendar_cursor *cursor)
+{
+    if (!periods_are_days(p))
+        return has_hours(c, cursor, *period);
+    for (int64_t date = p->zone != NULL ? local_day(p->zone, 0, period->from_ns)
+                                        : (int64_t)(period->from_ns / NS_PER_S / PERIODS_DAY_S);
+         periods_date_ns(p, NULL, date) < period->until_ns; date++)
+        if (calendar_trade_date(c, date) == date &&
+            has_hours(c, cursor, period_of(day_begin_s(c, date), day_begin_s(c, date + 1))))
+            return true;
+    return false;
 }
 
 uint64_t periods_cut_at(const struct periods *p, const struct calendar *c, uint64_t ns)

@@ -5,6 +5,9 @@
  * those of the zone. With sessions, shorter periods are counted from each opening, and whole days
  * are the calendar's trade dates. Months are counted from January.
  *
+ * A period that `follows_clocks` begins whenever the zone's clocks show or skip a multiple of its
+ * length. So a change of the clocks can make one shorter, or up to twice as long.
+ *
  * Thread:  any; nothing is allocated.
  */
 #ifndef SLUICE_STORE_BARS_PERIODS_H
@@ -25,6 +28,7 @@ struct periods {
     const struct zone *zone; /* NULL: UTC, or with sessions the calendar's */
     unsigned sessions;       /* a bit for each enum calendar_session; 0: all the time */
     uint32_t months;         /* if not 0, a period has so many, and length_s is that of a day */
+    bool follows_clocks;     /* it needs a zone, no sessions, and a length that divides a day */
 };
 
 struct period {
@@ -36,6 +40,12 @@ struct period {
 static inline bool periods_are_days(const struct periods *p)
 {
     return p->length_s % PERIODS_DAY_S == 0;
+}
+
+/* No period of less than a day is longer than this. */
+static inline uint64_t periods_longest_ns(const struct periods *p)
+{
+    return (uint64_t)p->length_s * NS_PER_S * (p->follows_clocks ? 2 : 1);
 }
 
 /* c is needed only with sessions. until_ns is UINT64_MAX at the end of time. */
@@ -92,6 +102,11 @@ struct period periods_day(const struct calendar *c, uint64_t ns);
 /* For periods of whole days: the first moment that counts for this date or a later one. The date
  * is in days since 1970. */
 uint64_t periods_date_ns(const struct periods *p, const struct calendar *c, int64_t date);
+
+/* For periods without sessions: has this one a trade date of the calendar, or if it is shorter than
+ * a day, some of the calendar's hours? The cursor begins as zeros. */
+bool periods_have_trading(const struct periods *p, const struct period *period,
+                          const struct calendar *c, struct calendar_cursor *cursor);
 
 /* The time of the bar that has open moments both before ns and from ns on, or PERIODS_NO_BAR. */
 uint64_t periods_cut_at(const struct periods *p, const struct calendar *c, uint64_t ns);

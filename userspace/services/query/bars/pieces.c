@@ -64,7 +64,8 @@ static bool needs_check(const struct pieces *p, const struct making *m, const st
 {
     const uint64_t bars = MIN(p->surveyed_bars, m->request->limit ?: UINT64_MAX);
 
-    return o->has_stored || o->lacks_conditions || (o->warnings & ~m->result->bar_warnings) != 0 ||
+    return o->has_stored || o->lacks_conditions || making_carries(m) ||
+           (o->warnings & ~m->result->bar_warnings) != 0 ||
            (o->may_be_refused && bars <= BARS_CHECKED);
 }
 
@@ -135,7 +136,7 @@ static void choose_symbols(struct pieces *p, const struct making *m, uint32_t fi
             break;
         outlook_add(&piece->outlook, &s->at[i].outlook);
     }
-    if (piece->outlook.bars > p->bars_max && can_have_windows(m)) {
+    if (piece->outlook.bars > p->bars_max && piece->outlook.to_ns > 0 && can_have_windows(m)) {
         p->window_ns = (piece->outlook.to_ns - piece->outlook.from_ns) /
                        with_room(piece->outlook.bars) * p->bars_wanted;
         choose_window(p, m);
@@ -302,9 +303,10 @@ static uint64_t add_ns(uint64_t ns, uint64_t more_ns) { return ns + MIN(more_ns,
 static void narrow_time(const struct piece *piece, struct making *m)
 {
     const bool has_table = m->request->bar_conditions[0] != '\0';
-    const uint64_t before_ns = MAX(length_ns(m), piece->outlook.has_rivals ? FEEDS_ECHO_NS : 0);
+    const uint64_t longest_ns = periods_longest_ns(&m->periods);
+    const uint64_t before_ns = MAX(longest_ns, piece->outlook.has_rivals ? FEEDS_ECHO_NS : 0);
     uint64_t from_ns = piece->from_ns - MIN(piece->from_ns, before_ns);
-    uint64_t to_ns = add_ns(piece->to_ns ?: UINT64_MAX, length_ns(m));
+    uint64_t to_ns = add_ns(piece->to_ns ?: UINT64_MAX, longest_ns);
 
     if (has_table)
         from_ns = making_days(m, from_ns).from_ns;

@@ -4,6 +4,10 @@
  * Those that stand (standing.h) are read in the order of their times. The last one of each series
  * waits until the next one follows. Meanwhile, the bars of other sources for its period have come,
  * and it is compared with those.
+ *
+ * Most symbols have one length. For others, a first reading notes the times that each length
+ * covers, and the second one joins only the bars that no longer one covers
+ * (docs/design/bars.md#several-lengths).
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -20,6 +24,7 @@
 #include "query/bars/search.h"
 #include "query/bars/standing.h"
 
+#define HOUR_NS       (3600 * NS_PER_S)
 #define DAY_NS        (PERIODS_DAY_S * NS_PER_S)
 #define MONTH_NS      (30 * DAY_NS)
 #define SERIES_MAX    1024u /* of one symbol */
@@ -27,13 +32,14 @@
 
 struct stored {
     uint64_t ns, record_ns;
+    uint64_t nominal_ns; /* nominal_length_ns() */
     const struct calendar *calendar;
     uint32_t source, symbol;
     uint32_t venue; /* feeds_venue() */
     uint32_t currency;
     uint32_t date;     /* making_date() */
     bool is_ambiguous; /* it has no date, because it has two possible ones */
-    bool is_continued; /* making_continues() */
+    bool is_continued; /* by trades, or by shorter bars */
     uint64_t number[sluice_v1_Bar_vwap_tag + 1];
 };
 
@@ -44,7 +50,8 @@ struct series {
 };
 
 struct joined_symbol {
-    uint64_t length_ns;     /* of its stored bars; 0: it has none yet */
+    uint64_t length_ns; /* of its stored bars; 0: it has none yet */
+    uint64_t doubt_ns;  /* until then, a shorter bar may be part of a longer one of another date */
     uint32_t first, series; /* the number of its first series, plus 1; and how many it has */
 };
 
@@ -53,9 +60,10 @@ struct joining {
     struct query query;
     struct dates dates;
     bool finds_cover; /* the bars go into the cover, and are not joined */
+    bool needs_one;   /* the first bar in the cover ends the reading */
     struct joined_symbol *symbol;
     uint32_t symbols, symbols_room;
-    struct names keys; /* of the series: symbol, source and venue */
+    struct names keys; /* of the series: symbol, source, venue and length */
     struct series *series;
     uint32_t series_room;
 };
@@ -67,16 +75,6 @@ static int know_symbols(struct joining *j)
     while (j->symbols < j->making->symbols.n)
         j->symbol[j->symbols++] = (struct joined_symbol){ 0 };
     return 0;
-}
-
-/* Returns NULL without memory. */
-static struct stored_symbol *stored_symbol(struct making *m, uint32_t symbol)
-{
-    if (!ALLOC_GROW(m->stored, m->stored_room, symbol + 1))
-        return NULL;
-    while (m->stored_n <= symbol)
-        m->stored[m->stored_n++] = (struct stored_symbol){ 0 };
-    return &m->stored[symbol];
 }
 
 static int refuse(const struct making *m, const struct stored *s, const char *why)
@@ -158,21 +156,25 @@ static int place(struct making *m, const struct stored *s, uint64_t *ret_ns)
 {
     const uint64_t length_ns = s->number[sluice_v1_Bar_length_ns_tag];
     const uint64_t wanted_ns = (uint64_t)m->periods.length_s * NS_PER_S;
-    const uint64_t short_day_ns = length_ns % DAY_NS == 0 ? 3600 * NS_PER_S : 0;
+    const uint64_t short_day_ns = length_ns % DAY_NS == 0 ? HOUR_NS : 0;
 
     if (!divides_periods(m, s))
         return refuse(m, s, "does not divide that length");
     *ret_ns = s->ns;
     if (length_ns == wanted_ns && m->periods.months == 0 && m->periods.sessions == 0 &&
-        !s->is_continued && (short_day_ns == 0 || !has_own_zone(m)))
+        !m->periods.follows_clocks && !making_continues(m, s->symbol) &&
+        (short_day_ns == 0 || !has_own_zone(m)))
         return 1;
     if (s->date != 0)
         return place_by_date(m, s, ret_ns);
     making_period(m, s->calendar, s->ns);
     *ret_ns = m->period.time_ns;
-    if (length_ns - short_day_ns <= m->period.until_ns - s->ns)
+    if (length_ns - short_day_ns <= m->period.until_ns - s->ns ||
+        (m->periods.follows_clocks && length_ns == wanted_ns && s->ns == *ret_ns))
         return m->period.is_open;
-    if (m->periods.sessions == 0 && s->is_continued)
+    if (m->periods.follows_clocks)
+        return refuse(m, s, "lies in two periods that count from local midnight");
+    if (m->periods.sessions == 0 && making_continues(m, s->symbol))
         return refuse(m, s,
                       "lies in two periods, so trades cannot continue it; hours that count from a "
                       "market's opening need a session");
@@ -203,7 +205,7 @@ static struct bar_span span_of(const struct making *m, const struct stored *s)
     int32_t year, month, day = 1;
     int64_t first;
 
-    if (s->date == 0 || !periods_are_days(&m->periods))
+    if (s->date == 0 || (!periods_are_days(&m->periods) && m->periods.zone == NULL))
         return (struct bar_span){ s->ns, until_ns, 0 };
     if (months_of(s) > 0)
         date_from_days((int32_t)s->date, &year, &month, &day);
@@ -214,23 +216,33 @@ static struct bar_span span_of(const struct making *m, const struct stored *s)
     };
 }
 
-/* Finds the key in the cover for this bar's symbol and venue. */
+/* Finds the key in the cover for this bar's symbol, venue and length. */
 static int find_key(struct making *m, const struct stored *s, uint32_t *ret)
 {
-    struct stored_symbol *symbol = stored_symbol(m, s->symbol);
+    struct stored_symbol *symbol = making_stored_symbol(m, s->symbol);
     uint32_t i = 0;
 
     if (symbol == NULL || !ALLOC_GROW(symbol->venue, symbol->venues_room, symbol->venues + 1))
         return -ENOMEM;
-    while (i < symbol->venues && symbol->venue[i].venue != s->venue)
+    while (i < symbol->venues &&
+           (symbol->venue[i].venue != s->venue || symbol->venue[i].length_ns != s->nominal_ns))
         i++;
     if (i == SERIES_MAX)
         return refuse(m, s, "is one of too many venues; choose some with a pattern");
     if (i == symbol->venues)
-        symbol->venue[symbol->venues++] = (struct stored_venue){ s->venue, m->stored_keys++ };
+        symbol->venue[symbol->venues++] =
+            (struct stored_venue){ s->nominal_ns, s->venue, m->stored_keys++ };
     m->has_stored_venues |= m->names.at[s->venue].bytes > 0;
     *ret = symbol->venue[i].key;
     return 0;
+}
+
+/* A bar that was stored during its period cannot contain the later trades. */
+static uint64_t known_until_ns(const struct stored *s)
+{
+    return s->record_ns > s->ns && s->record_ns - s->ns < s->number[sluice_v1_Bar_length_ns_tag]
+               ? s->record_ns
+               : UINT64_MAX;
 }
 
 static int cover(struct making *m, const struct stored *s)
@@ -243,9 +255,7 @@ static int cover(struct making *m, const struct stored *s)
         return is_used;
     m->cover.divides_minutes |=
         span.from_ns % INDEX_MINUTE_NS != 0 || span.until_ns % INDEX_MINUTE_NS != 0;
-    /* A bar that was stored during its period cannot contain the later trades. */
-    if (s->record_ns > s->ns && s->record_ns - s->ns < s->number[sluice_v1_Bar_length_ns_tag])
-        span.until_ns = MIN(span.until_ns, s->record_ns);
+    span.until_ns = MIN(span.until_ns, known_until_ns(s));
     if (span.until_ns <= span.from_ns)
         return 0;
     return find_key(m, s, &span.key) ?: bar_cover_add(&m->cover, span);
@@ -286,7 +296,7 @@ static bool overlap(const struct stored *a, const struct stored *b)
     if (a->date != 0 && b->date != 0)
         return MAX(a->date, b->date) - MIN(a->date, b->date) <
                length_ns / DAY_NS - (months_of(first) > 0 ? 7 : 0);
-    return second->ns - first->ns < length_ns - (length_ns % DAY_NS == 0 ? 3600 * NS_PER_S : 0);
+    return second->ns - first->ns < length_ns - (length_ns % DAY_NS == 0 ? HOUR_NS : 0);
 }
 
 static unsigned __int128 volume_of(const struct stored *s)
@@ -335,7 +345,8 @@ static int compare(const struct joining *j, const struct stored *s)
     for (uint32_t i = j->symbol[s->symbol].first; i != 0; i = j->series[i - 1].next) {
         const struct stored *other = &j->series[i - 1].last;
 
-        if (!j->series[i - 1].waits || !overlap(s, other) || add_up(m, s->source, other->source) ||
+        if (!j->series[i - 1].waits || other->nominal_ns != s->nominal_ns || !overlap(s, other) ||
+            add_up(m, s->source, other->source) ||
             !feeds_may_share_venue(&m->names, s->venue, other->venue))
             continue;
         if (!are_equal(s, other))
@@ -364,6 +375,7 @@ static int join(struct joining *j, struct series *series)
     m->result->events += !b->is_outside;
     b->calendar = s->calendar;
     b->is_whole = has_wanted_length(m, s);
+    b->has_ticks |= s->date == 0 && making_mixes_lengths(m, s->symbol);
     b->is_of_dates = s->date != 0 && !b->has_ticks;
     b->trades += s->number[sluice_v1_Bar_trades_tag];
     b->lacks_trades |= volume > 0 && s->number[sluice_v1_Bar_trades_tag] == 0;
@@ -372,7 +384,8 @@ static int join(struct joining *j, struct series *series)
     if (m->request->bar_vwap)
         turnover_add(bar_turnover(&m->set, b), price_of(s, sluice_v1_Bar_vwap_tag), volume, scale);
     bar_add_high_low(b, price_of(s, sluice_v1_Bar_high_tag), price_of(s, sluice_v1_Bar_low_tag));
-    ns = b->has_ticks ? span_of(m, s).from_ns : s->ns; /* its place among the trades */
+    /* Its place among the trades and shorter bars: */
+    ns = b->has_ticks || making_mixes_lengths(m, s->symbol) ? span_of(m, s).from_ns : s->ns;
     return bar_add_open_close(
         &m->set, b,
         (struct bar_price){ price_of(s, sluice_v1_Bar_open_tag), ns, .source = s->source },
@@ -392,8 +405,8 @@ static bool is_same_day(const struct stored *a, const struct stored *b)
  * given as they are stored, so the answer shows both. */
 static bool is_date_twice(const struct making *m, const struct stored *a, const struct stored *b)
 {
-    const bool are_joined =
-        has_own_zone(m) || m->periods.months > 0 || b->is_continued || !has_wanted_length(m, b);
+    const bool are_joined = has_own_zone(m) || m->periods.months > 0 ||
+                            making_continues(m, b->symbol) || !has_wanted_length(m, b);
     const bool have_dates = (a->date != 0 || a->is_ambiguous) && (b->date != 0 || b->is_ambiguous);
 
     return have_dates && is_same_day(a, b) && are_joined;
@@ -414,7 +427,8 @@ static int begin_series(struct joining *j, const struct stored *s, uint32_t numb
 static int keep(struct joining *j, const struct stored *s)
 {
     struct making *m = j->making;
-    const uint32_t key[] = { s->symbol, s->source, s->venue }, known = j->keys.n;
+    const uint64_t key[] = { s->symbol, s->source, s->venue, s->nominal_ns };
+    const uint32_t known = j->keys.n;
     const int64_t number = names_get(&j->keys, 0, key, sizeof key);
     struct series *series;
 
@@ -454,7 +468,8 @@ static bool is_in_range(const struct making *m, const struct stored *s)
 static bool is_left_out(const struct making *m, const struct stored *s)
 {
     return !m->request->bar_with_stored && !divides_periods(m, s) &&
-           (m->names_symbols ? s->is_continued : m->continues_stored);
+           (m->looks_back ||
+            (m->names_symbols ? making_continues(m, s->symbol) : m->continues_stored));
 }
 
 /* Finds the bar's date, for which an ambiguous time needs the setting. */
@@ -489,14 +504,110 @@ static bool needs_date(const struct making *m, const struct stored *s)
            periods_date_ns(p, NULL, date + 1);
 }
 
-/* Returns 1 if the bar is in the range and can be used, 0, or an error. */
-static int admit(struct making *m, struct stored *s, const struct detail *d,
-                 const struct event_out *event)
+/* --- several lengths -------------------------------------------------------------------------- */
+
+static bool fits(struct making *m, const struct stored *s)
+{
+    const bool is_placed = divides_periods(m, s) && place(m, s, &(uint64_t){ 0 }) >= 0;
+
+    m->error[0] = '\0';
+    return is_placed;
+}
+
+/* The first reading. Bars just after the range may show that a day has shorter bars. */
+static int note_length(struct joining *j, struct stored *s)
+{
+    struct making *m = j->making;
+    struct stored_symbol *symbol = making_stored_symbol(m, s->symbol);
+    const bool counts_alone = is_in_range(m, s), is_fit = fits(m, s);
+
+    if (symbol == NULL)
+        return -ENOMEM;
+    s->is_continued = true;
+    const bool counts = is_in_range(m, s);
+    const bool follows = !periods_are_days(&m->periods) && s->ns >= m->range.to_ns;
+
+    if (counts || counts_alone) {
+        symbol->shortest_ns = MIN(symbol->shortest_ns ?: UINT64_MAX, s->nominal_ns);
+        symbol->longest_ns = MAX(symbol->longest_ns, is_fit ? s->nominal_ns : 0);
+    }
+    return is_fit && (counts || follows) ? cover(m, s) ?: j->needs_one && symbol->venues > 0 : 0;
+}
+
+/* Do bars that fit, are longer than s or else shorter, and may be of its venue cover any of these
+ * times? */
+static bool is_covered(const struct making *m, const struct stored *s, bool by_longer,
+                       uint64_t first_ns, uint64_t last_ns)
+{
+    for (uint32_t i = 0; s->symbol < m->stored_n && i < m->stored[s->symbol].venues; i++) {
+        const struct stored_venue *v = &m->stored[s->symbol].venue[i];
+
+        if ((by_longer ? v->length_ns > s->nominal_ns : v->length_ns < s->nominal_ns) &&
+            bar_cover_meets(&m->cover, v->key, first_ns, last_ns) &&
+            feeds_may_share_venue(&m->names, v->venue, s->venue))
+            return true;
+    }
+    return false;
+}
+
+/* For a bar that fits, and has shorter ones beside it. Its timestamp may be a midnight of another
+ * zone than the query's, so the hours after it may be its own. */
+static int check_longer(struct joining *j, const struct stored *s, struct bar_span span)
+{
+    const uint64_t length_ns = s->number[sluice_v1_Bar_length_ns_tag];
+
+    if (s->date == 0 && length_ns % DAY_NS == 0 && j->making->periods.sessions == 0)
+        return refuse(j->making, s,
+                      "has no date, so it is unknown which shorter bars it contains; choose one "
+                      "length with a pattern like {\"lengthNs\": [60000000000]}");
+    if (s->date != 0 && s->ns > span.from_ns && s->ns % DAY_NS != 0)
+        j->symbol[s->symbol].doubt_ns = MIN(s->ns + length_ns - HOUR_NS, known_until_ns(s));
+    return 1;
+}
+
+/* The second reading. Returns 1 if this bar is to be joined, 0, or an error. */
+static int choose_length(struct joining *j, const struct stored *s)
+{
+    struct making *m = j->making;
+    const struct bar_span span = span_of(m, s);
+    const uint64_t first_ns = span.from_ns, last_ns = MAX(span.until_ns, first_ns + 1) - 1;
+    const bool is_mixed = making_mixes_lengths(m, s->symbol);
+
+    if (is_mixed && is_covered(m, s, true, first_ns, last_ns)) {
+        if (!is_covered(m, s, true, first_ns, first_ns) ||
+            !is_covered(m, s, true, last_ns, last_ns))
+            making_warn(m, BARS_STORED_LEFT_OUT);
+        return 0;
+    }
+    if (fits(m, s)) {
+        if (s->date == 0 && s->ns < j->symbol[s->symbol].doubt_ns)
+            return refuse(m, s,
+                          "may be part of the daily bar before it; give that bar's --time-zone, or "
+                          "choose one length with a pattern like {\"lengthNs\": [60000000000]}");
+        return is_mixed && s->nominal_ns > m->stored[s->symbol].shortest_ns
+                   ? check_longer(j, s, span)
+                   : 1;
+    }
+    if (s->nominal_ns <= DAY_NS && is_covered(m, s, false, first_ns, last_ns))
+        return 0;
+    const bool has_others =
+        is_covered(m, s, false, 0, UINT64_MAX) || is_covered(m, s, true, 0, UINT64_MAX);
+
+    if (!is_left_out(m, s) && (!has_others || m->request->bar_with_stored))
+        return place(m, s, &(uint64_t){ 0 });
+    making_warn(m, BARS_STORED_LEFT_OUT);
+    return 0;
+}
+
+/* --- reading ---------------------------------------------------------------------------------- */
+
+/* Finds the bar's date, calendar and venue. */
+static int locate(struct making *m, struct stored *s, const struct detail *d)
 {
     uint32_t venue;
     int e = find_date(m, s);
 
-    if (e == 0 && making_needs_venues(m) && is_left_out(m, s))
+    if (e == 0 && making_needs_venues(m) && !divides_periods(m, s))
         s->calendar = making_calendar(m, 0); /* its hours do not matter */
     else if (e == 0)
         e = venues_find(m, d, sluice_v1_Bar_venue_tag, &venue, &s->calendar);
@@ -504,24 +615,38 @@ static int admit(struct making *m, struct stored *s, const struct detail *d,
         return e;
     if (s->calendar != m->period_calendar) /* its range may be another one */
         making_period(m, s->calendar, s->ns);
+    const int64_t market =
+        feeds_venue(&m->names, &m->venue_hint, s->source, d->text[sluice_v1_Bar_venue_tag],
+                    detail_bytes(d, sluice_v1_Bar_venue_tag));
+
+    s->venue = (uint32_t)market;
+    s->nominal_ns = nominal_length_ns(s);
+    return (int)MIN(market, 0);
+}
+
+/* Returns 1 if the bar is in the range and can be used, 0, or an error. */
+static int admit(struct joining *j, const struct stored *s, const struct event_out *event)
+{
+    struct making *m = j->making;
+    uint64_t *length_ns = &j->symbol[s->symbol].length_ns;
+
     if (!is_in_range(m, s))
         return 0;
     if (s->is_ambiguous && needs_date(m, s))
         return dates_refuse(event, false, m->error);
-    if (!is_left_out(m, s))
-        return 1;
-    making_warn(m, BARS_STORED_LEFT_OUT);
-    return 0;
+    if (m->compares_lengths)
+        return choose_length(j, s);
+    *length_ns = *length_ns ?: s->nominal_ns;
+    return *length_ns == s->nominal_ns && fits(m, s) ? 1 : STORED_COMPARE;
 }
 
 static int on_bar(void *arg, const struct event_out *event)
 {
     struct joining *j = arg;
+    struct making *m = j->making;
     struct stored s = { .ns = event->time_ns, .record_ns = event->record_ns };
-    uint64_t *length_ns;
-    int64_t market;
     struct detail d;
-    int e = making_detail(j->making, event, sluice_v1_Event_bar_tag, &d);
+    int e = making_detail(m, event, sluice_v1_Event_bar_tag, &d);
 
     if (e <= 0 || (e = know_symbols(j)) < 0)
         return e;
@@ -529,27 +654,16 @@ static int on_bar(void *arg, const struct event_out *event)
     s.symbol = d.symbol;
     memcpy(s.number, d.number, sizeof s.number);
     s.currency = detail_currency(&d, sluice_v1_Bar_currency_tag);
-    s.is_continued = making_continues(j->making, s.symbol);
-    length_ns = &j->symbol[s.symbol].length_ns;
-    if ((j->finds_cover && !s.is_continued) || s.number[sluice_v1_Bar_length_ns_tag] == 0 ||
+    s.is_continued = making_continues(m, s.symbol) || making_mixes_lengths(m, s.symbol);
+    if (s.number[sluice_v1_Bar_length_ns_tag] == 0 ||
         s.number[sluice_v1_Bar_price_scale_tag] > DECIMAL_SCALE_MAX ||
-        s.number[sluice_v1_Bar_size_scale_tag] > DECIMAL_SCALE_MAX)
-        return 0;
-    e = admit(j->making, &s, &d, event);
-    if (e <= 0)
+        s.number[sluice_v1_Bar_size_scale_tag] > DECIMAL_SCALE_MAX || (e = locate(m, &s, &d)) < 0)
         return e;
-    if (*length_ns != 0 && *length_ns != nominal_length_ns(&s))
-        return refuse(j->making, &s,
-                      "follows bars of another length; choose one by its source, or with a "
-                      "pattern like {\"lengthNs\": [60000000000]}");
-    *length_ns = nominal_length_ns(&s);
-    market =
-        feeds_venue(&j->making->names, &j->making->venue_hint, s.source,
-                    d.text[sluice_v1_Bar_venue_tag], detail_bytes(&d, sluice_v1_Bar_venue_tag));
-    if (market < 0)
-        return (int)market;
-    s.venue = (uint32_t)market;
-    return j->finds_cover ? cover(j->making, &s) : keep(j, &s);
+    if (j->finds_cover && m->compares_lengths)
+        return note_length(j, &s);
+    if ((e = admit(j, &s, event)) <= 0)
+        return e;
+    return !j->finds_cover ? keep(j, &s) : s.is_continued ? cover(m, &s) : 0;
 }
 
 /* Narrows the query to the times of the parts that have stored bars. */
@@ -576,6 +690,7 @@ static int read_bars(struct joining *j)
 {
     struct making *m = j->making;
     struct query_reader reader = { .each = on_bar, .arg = j, .fields = UINT32_MAX };
+    const bool is_continued = m->continues_stored || m->compares_lengths;
     struct standing layer = { 0 };
     int e;
 
@@ -585,9 +700,10 @@ static int read_bars(struct joining *j)
                    &m->choices, m->result)
             ?: m->result->late;
     dates_widen(&j->dates, &j->query);
-    if (m->continues_stored && periods_are_days(&m->periods) && m->asked.from_date == 0)
+    if (is_continued && periods_are_days(&m->periods) && m->asked.from_date == 0)
         j->query.from_ns -= MIN(j->query.from_ns, DAY_NS); /* for a midnight further east */
-    if (m->continues_stored && periods_are_days(&m->periods) && m->asked.to_date == 0)
+    if (periods_are_days(&m->periods) ? is_continued && m->asked.to_date == 0
+                                      : m->compares_lengths && j->finds_cover)
         m->query.to_ns += MIN(UINT64_MAX - m->query.to_ns, DAY_NS);
     m->query.from_ns = j->query.from_ns;
     if (periods_are_days(&m->periods)) /* for bars without a date */
@@ -596,88 +712,6 @@ static int read_bars(struct joining *j)
             ?: search_read(&layer, m->parts, &j->query, &reader, m->result);
     standing_fini(&layer);
     m->result->has_unread_dates |= j->dates.has_unread;
-    return e;
-}
-
-/* It has whole minutes and no pattern, so that summaries can answer. A daily bar of the range may
- * have a timestamp up to a day outside it. */
-struct query stored_query(const struct making *m)
-{
-    const uint64_t around_ns = periods_are_days(&m->periods) ? DAY_NS : 0;
-    struct query q = m->query;
-
-    q.type[0] = sluice_v1_EventType_BAR;
-    q.from_ns = m->from_ns - MIN(m->from_ns, around_ns);
-    q.from_ns -= q.from_ns % INDEX_MINUTE_NS;
-    if (periods_are_days(&m->periods))
-        q.to_ns = MAX(q.to_ns, m->asked.to_ns);
-    q.to_ns = q.to_ns < UINT64_MAX - 2 * DAY_NS ? roundup(q.to_ns + around_ns, INDEX_MINUTE_NS)
-                                                : UINT64_MAX;
-    q.match = NULL;
-    q.hole = NULL;
-    q.events_read_max = 0;
-    return q;
-}
-
-bool stored_may_count(struct making *m)
-{
-    const struct query q = stored_query(m);
-    struct query_result result;
-
-    return making_may_have_bars(m->parts, &q) &&
-           (query_count(m->parts, &q, &result) < 0 || result.late || result.events > 0);
-}
-
-/* The counts are to be freed, also after an error. */
-static int count_trades(struct making *m, enum query_group group, struct query_count **counts,
-                        size_t *n)
-{
-    struct query q = m->query;
-    struct query_result result = { 0 };
-
-    q.from_ns = m->from_ns;
-    q.events_read_max = 0;
-    const int e = query_counts(m->parts, &q, group, counts, n, &result);
-
-    m->result->late = result.late;
-    return e ?: result.late;
-}
-
-int stored_has_trades(struct making *m, bool *ret)
-{
-    struct query_count *counts = NULL;
-    size_t n = 0;
-    const int e = count_trades(m, GROUP_NONE, &counts, &n);
-
-    free(counts);
-    if (e == 0)
-        *ret = n > 0;
-    return e;
-}
-
-static int note_traded(struct making *m, const struct query_name *name)
-{
-    const int64_t number = names_get(&m->symbols, 0, name->text, strlen(name->text));
-    struct stored_symbol *symbol = number >= 0 ? stored_symbol(m, (uint32_t)number) : NULL;
-
-    if (symbol == NULL)
-        return -ENOMEM;
-    symbol->has_trades = m->continues_stored = true;
-    return 0;
-}
-
-static int find_traded(struct making *m)
-{
-    struct query_count *counts = NULL;
-    size_t n = 0;
-    int e;
-
-    if (m->window_symbol != TRADED_UNKNOWN)
-        return m->window_symbol == TRADED_SOMETIME ? note_traded(m, &m->query.symbol[0]) : 0;
-    e = count_trades(m, GROUP_SYMBOL, &counts, &n);
-    for (size_t i = 0; e == 0 && i < n; i++)
-        e = note_traded(m, &counts[i].name);
-    free(counts);
     return e;
 }
 
@@ -692,20 +726,36 @@ static int note_divided_minutes(struct making *m)
     return e;
 }
 
+/* needs_one: as of struct joining. */
+static int read_cover(struct making *m, uint64_t from_ns, uint64_t to_ns, bool needs_one)
+{
+    const struct query piece = m->query;
+    const uint64_t piece_from_ns = m->from_ns;
+    struct joining j = { .making = m, .query = piece, .finds_cover = true, .needs_one = needs_one };
+
+    m->from_ns = from_ns;
+    m->query.to_ns = j.query.to_ns = to_ns;
+    const int e = read_bars(&j);
+
+    m->from_ns = piece_from_ns;
+    m->query = piece; /* read_bars() has widened the range */
+    free(j.symbol);
+    return e;
+}
+
 int stored_cover(struct making *m)
 {
-    const uint64_t from_ns = m->query.from_ns, to_ns = m->query.to_ns;
-    struct joining j = { .making = m, .query = m->query, .finds_cover = true };
+    const bool is_window = m->set.window_from_ns != 0 || m->set.window_to_ns != 0;
     int e;
 
     m->continues_stored = m->request->bar_with_stored || m->answer_has_trades;
-    e = m->request->bar_with_stored ? 0 : find_traded(m);
-    if (e == 0 && m->continues_stored)
-        e = read_bars(&j);
-    m->query.from_ns = from_ns; /* read_bars() has widened the range */
-    m->query.to_ns = to_ns;
+    e = m->request->bar_with_stored || !making_takes_ticks(m) ? 0 : making_find_traded(m);
+    if (e == 0 && (m->continues_stored || m->compares_lengths))
+        e = read_cover(m, m->from_ns, m->query.to_ns, false);
+    /* A bar that does not fit is refused only if the symbol has no others in the whole range. */
+    if (e == 0 && m->compares_lengths && is_window && m->cover.n == 0)
+        e = read_cover(m, m->asked.from_ns, m->asked.to_ns, true);
     bar_cover_merge(&m->cover);
-    free(j.symbol);
     return e != 0 || m->cover.divides_minutes ? e : note_divided_minutes(m);
 }
 

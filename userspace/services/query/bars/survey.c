@@ -282,6 +282,22 @@ static int survey_all(struct making *m, void *arg)
     return run_aggregate(&m->run, &(struct aggregate){ .add = survey_part, .arg = arg });
 }
 
+/* A named symbol without events in the range may have filled bars. */
+static int add_named(struct surveying *y, const struct query *q)
+{
+    y->place = y->fresh.symbols.n = 0;
+    for (uint32_t i = 0; i < q->symbols; i++) {
+        const char *name = query_symbols(q)[i].text;
+        struct index_symbol symbol = { 0 };
+
+        memcpy(symbol.name, name, strlen(name));
+        if ((y->after == NULL || strcmp(name, y->after->text) > 0) &&
+            find_symbol(y, &symbol) == NULL && add_symbol(&y->fresh, &symbol) == NULL)
+            return -ENOMEM;
+    }
+    return take_fresh(y);
+}
+
 int survey_make(struct survey *s, struct making *m, const struct query_name *after,
                 uint32_t symbols_max)
 {
@@ -295,7 +311,7 @@ int survey_make(struct survey *s, struct making *m, const struct query_name *aft
     q = m->query;
     s->symbols.n = 0;
     s->has_more = false;
-    s->is_harmless = true;
+    s->is_harmless = !making_carries(m);
     for (uint32_t i = 0; i < m->facts_n; i++)
         m->facts[i].is_surveyed = false;
     q.match = NULL;
@@ -303,10 +319,12 @@ int survey_make(struct survey *s, struct making *m, const struct query_name *aft
     q.amendments = AMENDMENTS_TOO; /* see making.has_hidden_trades */
     if (making_takes_ticks(m))
         e = making_run(m, &q, survey_all, &y);
-    q = stored_query(m);
+    q = making_stored_query(m);
     q.hole = m->query.hole;
     if (e == 0 && making_takes_stored(m) && making_may_have_bars(m->parts, &q))
         e = making_run(m, &q, survey_all, &y);
+    if (e == 0 && making_carries(m))
+        e = add_named(&y, &q);
     survey_fini(&y.fresh);
     free(y.kind);
     return e;

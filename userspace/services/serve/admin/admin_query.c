@@ -21,6 +21,7 @@
 #include "base/thread/step_back.h"
 #include "event/bar_columns.h"
 #include "query/answer/following.h"
+#include "query/answer/unknown_symbols.h"
 #include "query/engine/keep_up.h"
 #include "serve/relay.h"
 #include "table/export/export.h"
@@ -209,6 +210,7 @@ static void step_back_for_replay(struct admin_query *q, const struct answer_sink
 static void make_slice(struct admin_query *q)
 {
     const struct answer_sink sink = sink_of(q);
+    const bool is_first = !q->query.has_begun;
 
     /* The cursor is checked after the first slice. A replay must share no lock with the server. */
     relay_begin_slice(&q->relay,
@@ -226,6 +228,9 @@ static void make_slice(struct admin_query *q)
         live_query_slice(&q->query, &q->source->log, q->source->parts, &q->task.stop, &sink);
     if (q->is_live)
         return;
+    if (is_first && q->query.has_begun && q->query.result == 0)
+        unknown_symbols_find(q->source->parts, q->query.end.last_index, &q->query.request,
+                             &q->query.watch, &q->query.end);
     if (!q->query.more)
         q->query.end.lag_ns = q->source->lag_ns(q->source->arg);
     if (!q->query.more)
@@ -299,6 +304,7 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
         q->query.request.what = sluice_v1_QueryRequest_What_EVENTS;
     if (request->what == sluice_v1_QueryRequest_What_BARS_WITH_OPTIONS ||
         request->what == sluice_v1_QueryRequest_What_BARS_OF_MONTHS ||
+        request->what == sluice_v1_QueryRequest_What_BARS_FROM_MIDNIGHT ||
         request->what == sluice_v1_QueryRequest_What_BARS_WITH_STORED)
         q->query.request.what = sluice_v1_QueryRequest_What_BARS;
     if (request->market == sluice_v1_QueryRequest_Market_WITH_RECENT_QUOTE ||

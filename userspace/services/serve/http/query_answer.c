@@ -25,6 +25,7 @@
 #include "base/json/json_make.h"
 #include "base/text.h"
 #include "query/answer/following.h"
+#include "query/answer/unknown_symbols.h"
 #include "query/answer/unreplaced.h"
 #include "query/bars/warnings.h"
 #include "query/market/book_write.h"
@@ -32,6 +33,7 @@
 #include "query/engine/keep_up.h"
 #include "serve/http/audit_answer.h"
 #include "serve/http/mark.h"
+#include "serve/http/unknown.h"
 #include "serve/relay.h"
 
 #define FULL_BYTES  (256u << 10)
@@ -227,6 +229,9 @@ static void make_slice(struct query_stream *q)
     q->query.end.has_misfits |= export_has_misfits(q->export);
     if (!q->begun)
         q->query.end.gaps = live_query_gaps(&q->query);
+    if (!q->begun && q->query.has_begun && q->query.result == 0)
+        unknown_symbols_find(ask->parts, q->query.end.last_index, &q->query.request,
+                             &q->query.watch, &q->query.end);
     if (e == 0 && q->query.result == 0 && !q->query.more && q->following == NULL) {
         export_note_end(q->export, &q->query.end);
         e = export_end(q->export, is_complete(q));
@@ -342,7 +347,7 @@ static const char *list_warnings(const struct query_stream *stream, const char *
                                  char ret[WARNINGS_BYTES])
 {
     const struct live_query *q = &stream->query;
-    const char *codes[8 + BAR_WARNINGS] = { "" };
+    const char *codes[9 + BAR_WARNINGS] = { "" };
     size_t n = 0, used = 0;
 
     if (q->end.warning[0] != '\0')
@@ -364,6 +369,8 @@ static const char *list_warnings(const struct query_stream *stream, const char *
     for (unsigned i = 0; i < BAR_WARNINGS; i++)
         if ((q->end.bar_warnings & 1u << i) != 0)
             codes[n++] = bar_warning_texts[i].code;
+    if (q->end.unknown_count > 0)
+        codes[n++] = "unknown-symbols";
     ret[0] = '\0';
     for (size_t i = 0; i < n; i++) {
         used += (size_t)snprintf(ret + used, WARNINGS_BYTES - used, "%s%s", i > 0 ? separator : "",
@@ -383,6 +390,7 @@ static void add_warning_headers(const struct query_stream *q, struct http_connec
     else
         http_add_header(c, "Sluice-Warning", first);
     http_add_header(c, "Sluice-Warnings", all);
+    unknown_add_headers(&q->query.end, c);
 }
 
 /* Returns false if no rows follow: the answer is an error, or HEAD asked for it. */
@@ -518,6 +526,7 @@ static void finish(struct query_stream *q, struct http_connection *c)
                  hole->first, hole->last, hole->events);
     http_put(c, "]", 1);
     put_periods(&q->periods, c);
+    unknown_put_members(&q->query.end, c);
     http_put(c, tail,
              (size_t)snprintf(tail, sizeof tail,
                               ",\"next\":%s,\"complete\":%s,\"lagMs\":%s,\"lastIndex\":%" PRIu64
