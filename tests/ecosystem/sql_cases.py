@@ -35,6 +35,7 @@ CASE, INGEST, URL = sys.argv[1:]
 client = sluice.Client(INGEST, URL)
 OPEN_NS, DAY_NS = 1709649000 * 10 ** 9, 86400 * 10 ** 9  # 2024-03-05 9:30 in New York
 warnings.simplefilter("error")
+warnings.simplefilter("ignore", sluice.SymbolWarning)  # conditions name symbols without events on purpose
 
 
 def command(*words: str, code: int = 0, given: str | None = None, **env: str) -> Any:

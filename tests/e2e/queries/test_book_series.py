@@ -316,7 +316,7 @@ def test_markouts_take_the_best_levels_at_each_offset(store: Store, model: Model
     for ending, offset in ("_minus_1s", -S), ("_5s", 5 * S):
         assert [tuple(row.get(name + ending) for name in ("bidPrice", "bidSize", "askPrice", "askSize"))
                 for row in rows] == [wanted(ns + offset) for ns in times]
-    for symbol, code in ("M", "only-books"), ("NONE", None):
+    for symbol, code in ("M", "only-books"), ("NONE", "unknown-symbols"):
         answer = store.session.post(f"http://{store.http}/events?times-file=body", timeout=WAIT_S,
                                     data=f"symbol,time\n{symbol},{iso(times[0])}\n")
         assert answer.json().get("warning") == code
@@ -373,13 +373,15 @@ def test_a_symbol_with_the_other_kind_of_quotes_gets_a_warning(store: Store, mod
     for path, parameters, words in (("events", {"with_quote": 1}, ["--with-quote"]), ("latest", {}, ["--latest"]),
                                     ("bars", {"price": "mid"}, ["--bars", "1m", "--price", "mid"])):
         for symbols, of_books, code in ((["A"], False, "only-books"), (["A", "Q"], False, "only-books"),
-                                        ([], False, "only-books"), (["Q", "BOTH", "NONE"], False, None),
+                                        ([], False, "only-books"), (["Q", "BOTH"], False, None),
+                                        (["NONE"], False, "unknown-symbols"),
                                         (["Q"], True, "only-quotes"), (["A", "BOTH"], True, None)):
             answer = store.get(path, symbol=symbols, book_quotes=of_books, format="csv", **parameters)
             assert (answer.status_code, answer.headers.get("Sluice-Warnings")) == (200, code), (path, symbols)
             chosen = [word for s in symbols for word in ("--symbol", s)] + ["--book-quotes"] * of_books
             for place in [], ["--dir", store.data]:
-                assert (b"--book-quotes" in store.cli("query", *words, *chosen, *place).stderr) == bool(code)
+                assert (b"--book-quotes" in store.cli("query", *words, *chosen, *place).stderr) == (
+                    code in ("only-books", "only-quotes"))
     assert "Sluice-Warnings" not in store.get("latest", type="trade").headers
 
 
