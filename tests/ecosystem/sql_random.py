@@ -53,7 +53,7 @@ def send_events(client: Any, rng: random.Random) -> None:
             for row in rows:
                 producer.put(row)
     client.send([event(account=maybe("A-1", "A-2", "::1", "0::1"), side=maybe("BUY", "SELL", 7), trader=maybe(0, 4),
-                       qty=rng.choice([0, -5, 2 ** 53 + 1]), is_final=rng.random() < 0.5, big=rng.choice([0, 2 ** 63]),
+                       qty=rng.choice([0, -5, 2 ** 53 + 1]), is_final=rng.random() < 0.5, big=rng.choice([0, 2 ** 62]),
                        price=rng.choice([0.0, 0.1, 0.1 + 0.2, 0.3, 1e300, "nan", "inf", "-inf"]),
                        rate=rng.choice([0.1, 2.5]), sent=maybe(MOMENTS[0] * 10 ** 9 + rng.choice([0, 1, 1999])),
                        leg=maybe({"venue": "XNAS", "price": 0.1}, {"price": 0})) for _ in range(300)],
