@@ -86,6 +86,7 @@ def send_trades(count: int, symbol: str = "A", first: int = 0, **more: Any) -> N
 
 def like_parquet() -> None:
     """Random statements and LazyFrames give what they give on an export, which no filter has narrowed"""
+    warnings.simplefilter("ignore", sluice.SymbolWarning)
     sql_random.send_events(client, random.Random(1))
     db = duckdb.connect()
     db.execute("set timezone = 'America/New_York'")
@@ -133,6 +134,7 @@ def narrow_queries() -> None:
                 if name not in ("decimals", "as-of", "type", "barrier", "format")}
 
     send_trades(10)
+    send_trades(1, "B", 10)
     count, trades, c = "select count(size) from trades where ", client.scan("trade"), pl.col
     day = {"from": "2024-03-10T05:00:00.000000000Z", "to": "2024-03-11T04:00:00.000000000Z", "columns": "time,size"}
     assert asked(count + "symbol in ('B', 'A')") == {"symbol": "A B", "columns": "symbol,size"}
@@ -197,9 +199,10 @@ def other_tables() -> None:
     sluice._snapshot.Rows.KEPT_BYTES_MAX = 1000  # each scan then asks again
     assert rows("select count(*), (select sum(size) from t) from t", tables={"t": client.query(type="trade")}) == [
         (300_000, 600_000)]
-    assert rows("select count(*) from trades where symbol = ?", "A' or '1' = '1") == [(0,)]
-    assert rows("select 'sluice.bars(é', volume from SLUICE.bars(['A', ')'], length := interval 1 day, -- sluice.x(\n"
-                "end => '2024-03-06')") == [("sluice.bars(é", 600_000)]
+    with raises(sluice.SymbolWarning, "A' or"):
+        rows("from trades where symbol = ?", "A' or '1' = '1")
+    assert rows("select 'sluice.bars(é', volume from SLUICE.bars(['A', left('A)', 1)], -- sluice.x(\n"
+                "length := interval 1 day, end => '2024-03-06')") == [("sluice.bars(é", 600_000)]
     assert rows("select count(*) from sluice.query((select symbol from sluice.latest()), type := 'quote')") == [
         (3000,)]
     client.send({"time": OPEN_NS, "bids": [(9, 1)], "asks": [(11, 2)], "is_snapshot": True}, symbol="B", source="feed",
@@ -425,6 +428,7 @@ def wrong_actions() -> None:
         closes("A")
     assert closes("A", actions_until=date(2024, 6, 2)) == [("A", 5, 200), ("A", 5, 100)]
     send_closes("B", {4: 1, 5: 2})
+    send_closes("C", {4: 3})
     client.send_actions([{"symbol": "B", "ex_date": "2024-03-05", "old_symbol": "C"}], source="v")
     with raises(sluice.BarWarning, "B before 2024-03-05 are left out"):
         closes("B")

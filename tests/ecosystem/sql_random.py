@@ -68,6 +68,8 @@ class Filters:
         self.columns = 2 * ["symbol", "source", "time", "time_ns", "date"] + COLUMNS[table].split()
 
     def value(self, column: str) -> Any:
+        if column == "source" and self.rng.random() < 0.5:  # most of its trades are copies, which do not stand
+            return "vendor"
         for row in self.rng.sample(self.rows, len(self.rows)):
             value: Any = row
             for name in column.split("."):

@@ -33,6 +33,7 @@ SIZES = "size", "bid_size", "ask_size", "volume"
 WAYS = {True: "all", "all": "all", "splits": "splits", "renames": "renames"}
 UNADJUSTABLE = "limit", "after", "fill", "count", "group_by", "follow", "offsets", "times_file"
 CLOSE_DAYS_MAX = 10  # so long before its ex-date, a dividend looks for a close
+ENDED = re.compile(r".+ before \d{4}-\d\d-\d\d")  # the name of a security whose ticker another one has taken
 DAY_0 = date(1970, 1, 1)
 
 Actions = dict[tuple[str, int], dict[str, Any]]  # the fields by the symbol and the ex-date, in days since 1970
@@ -143,9 +144,9 @@ class History:
         self.actions = stored_actions(snapshot, until, symbol=self.listed(related))
         self.closes = self.find_closes() if way == "all" else {}
         self.periods: dict[str, list[tuple[int, Period]]] = collections.defaultdict(list)  # by their first days
-        self.ended: set[str] = set()  # the names of securities whose ticker another one has taken
+        self.ended: set[str] = set()
         self.go_back()
-        self.tickers = None if self.wanted is None else self.wanted | {
+        self.tickers = None if self.wanted is None else self.wanted - self.ended | {
             ticker for ticker, periods in self.periods.items() if any(p.name in self.wanted for _, p in periods)}
         self.known = pa.array(list(self.periods), pa.string())
         self.flat = [period for periods in self.periods.values() for _, period in periods]
@@ -160,8 +161,8 @@ class History:
 
     def related(self, wanted: set[str], until: int) -> set[str]:
         renames = stored_actions(self.snapshot, until, where={TYPE: {"old_symbol": [{"exists": True}]}})
-        pairs, found = [{new, action["old_symbol"]} for (new, _), action in renames.items()], set(wanted)
-        found |= {name.partition(" before ")[0] for name in wanted}
+        pairs = [{new, action["old_symbol"]} for (new, _), action in renames.items()]
+        found = {name if not ENDED.fullmatch(name) else name.rpartition(" before ")[0] for name in wanted}
         while more := {symbol for pair in pairs if pair & found for symbol in pair} - found:
             found |= more
         return found
