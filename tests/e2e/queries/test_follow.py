@@ -16,8 +16,9 @@ import pytest
 from bar_model import DAY, S
 from follow_rig import (Command, Http, Options, Reader, Row, ask, cancel, http_address, store, target, trade, with_http,
                         words)
+from sluice_cluster import Cluster
 from sluice_node import BIN, SEED, WAIT_S, Node, ev, free_port, wait_until
-from test_given_up import kill, launch, two_regions
+from test_given_up import kill, launch
 from test_removed_clients import entry, equip, give
 
 T = 19800 * DAY + 14 * 3600 * S  # 10:00 on a Monday in New York
@@ -154,13 +155,14 @@ def test_retention_of_unread_events_is_an_error(node: Node, reader: Kind) -> Non
 
 
 def test_a_failover_takes_back_what_it_has_lost(reader: Kind) -> None:
-    cluster = two_regions(next(names))
+    """Region 1 keeps its first leader. After an election, the restarted standbys would doubt the whole log."""
+    cluster = Cluster(next(names), 6, tls=False, second_region=4)
     try:
         one, two = cluster[1], cluster[4]
         for node in (one, two):
-            node.stop()
             node.configure(node.keys | {"http.listen": "127.0.0.1:%d" % free_port()})
-            node.start()
+        cluster.start()
+        cluster.init()
         cluster.healthy()
         kept = trade("kept", "A", T)
         store(cluster.leader(), kept)
@@ -303,6 +305,18 @@ def test_bars_with_any_rules_equal_those_of_a_query(node: Node) -> None:
             catch_up(r, node)
     for r in readers:
         r.stop()
+
+
+def test_stored_bars_replace_the_trades_of_a_follower(node: Node) -> None:
+    store(node, trade(1, "A", T + S), trade(2, "A", T + 61 * S))
+    with Http(node, {"bars": "5m"}) as r:
+        for volume, minutes in ((100, 1), (200, 1), (300, 5)):  # a revision, and then a longer bar
+            catch_up(r, node)
+            bar = ev.Bar(open=7, high=7, low=7, close=7, volume=volume, length_ns=minutes * 60 * S)
+            store(node, ev.Event(type=ev.BAR, source="vendor", id=b"%d" % volume, symbol="A", timestamp_ns=T,
+                                 bar=bar))
+        catch_up(r, node)
+    assert [row["volume"] for row in r.rows] == [2, 101, 201, 300]
 
 
 def test_a_preferred_source_revises_the_whole_day(node: Node) -> None:
