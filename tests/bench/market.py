@@ -155,7 +155,7 @@ def book_hour(name: str, node: Node, tier: str) -> None:
               get(node, path % (2 * i + 1) + "every=1s&from=%s&to=%s" % (start, end))[0]) for i in range(11)]
     rows = get(node, "book?symbol=BTC&format=ndjson&every=1s&from=%s&to=%s" % (start, end))[1]
     expect(rows.count(b'"doubtful":false') == 36000, "each second has ten levels")
-    replay, series = map(statistics.median, zip(*times))
+    replay, series = (statistics.median(pair[i] for pair in times) for i in (0, 1))
     print("# %s%s: %.1f ms over %.1f ms" % (name, tier, series, replay), file=sys.stderr)
     print("bench %s_by_replay_ratio%s %.2f ratio" % (name, tier, series / replay), flush=True)
 
@@ -223,10 +223,11 @@ def history(names: list[str], costs: Callable[[int], list[float]], n: int) -> No
         print("bench %s_ten_times_ratio %.2f ratio" % (name, long / short), flush=True)
 
 
-PARTS = {"latest": (lambda: ticks(2_000_000, 10000), latest), "book": (lambda: changes(864_000), book),
-         "book_hour": (lambda: changes(36_000, DAY_NS // 24), partial(book_hour, "book_hour")),
-         "book_busy_hour": (lambda: changes(1_000_000, DAY_NS // 24, 1, 30), partial(book_hour, "book_busy_hour")),
-         "with_quote": (lambda: ticks(2_200_000, 1), with_quote)}
+PARTS: dict[str, tuple[Callable[[], Iterator[bytes]], Callable[[Node, str], None]]] = {
+    "latest": (lambda: ticks(2_000_000, 10000), latest), "book": (lambda: changes(864_000), book),
+    "book_hour": (lambda: changes(36_000, DAY_NS // 24), partial(book_hour, "book_hour")),
+    "book_busy_hour": (lambda: changes(1_000_000, DAY_NS // 24, 1, 30), partial(book_hour, "book_busy_hour")),
+    "with_quote": (lambda: ticks(2_200_000, 1), with_quote)}
 
 for part in sys.argv[1:] or [*PARTS, "latest_history", "book_history"]:
     if part == "latest_history":

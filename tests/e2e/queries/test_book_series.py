@@ -52,7 +52,7 @@ class Store(Node):
         assert answer.status_code == 200, answer.text
         return [json.loads(line, parse_float=Decimal) for line in answer.text.splitlines()]
 
-    def series(self, **parameters: Any) -> list[tuple[str, str, str | None, Book]]:
+    def series(self, **parameters: Any) -> list[tuple[str, str, str, Book]]:
         books = []
         for key, group in itertools.groupby(self.rows("book", **parameters),
                                             lambda row: (row["time"], row["source"], row["venue"])):
@@ -180,8 +180,8 @@ def test_options_that_do_not_fit_are_refused(store: Store, model: Model) -> None
                   {"from": iso(NOON)}, {"to": iso(NOON)}, {"every": "1s", "columns": "price"}):
         assert store.get("book", symbol="A", **wrong).status_code == 400, wrong
         store.cli("book", "A", "--json", *(word for name, v in wrong.items() for word in ("--" + name, v)), code=2)
-    for words in [], ["--bars", "1m"], ["--count"], ["--latest", "--type", "trade"]:
-        assert b"book-quotes is for" in store.cli("query", "--book-quotes", *words, code=2).stderr
+    for words in "", "--bars 1m", "--count", "--latest --type trade":
+        assert b"book-quotes is for" in store.cli("query", "--book-quotes", *words.split(), code=2).stderr
     assert b"no order book" in store.cli("book", "NONE", "--every", "1s", code=1).stderr
     assert store.get("book", symbol="A", every="1s", scan_max=100).status_code == 503
 
@@ -268,7 +268,7 @@ def test_a_withdrawal_before_the_range_is_told(store: Store) -> None:
     store.load([{"timestamp": NOON, "isSnapshot": True, "bids": [{"price": 1, "size": 1}]}], symbol="W", source="wrong")
     place = store.rows("events", symbol="W")[0]["ingestionId"].rpartition("-")[0]
     store.cli("withdraw", "add", "--yes", "wrong", place, place)
-    for path, more in ("book", {"every": "1s"}), ("bars", {"price": "bid", "book_quotes": 1}):
+    for path, more in ("book", {"every": "1s"}), ("bars", {"price": "bid", "book_quotes": "1"}):
         assert store.get(path, symbol="W", from_=iso(NOON + 60 * S), **more).json()["warnings"] == ["withdrawn"]
 
 
@@ -299,8 +299,8 @@ def test_a_trade_gets_the_best_levels_before_its_time(store: Store, model: Model
                                            for ns, quote in zip(trades, wanted)]
     assert joined(source="tape") == [(None,) * 4] * len(trades)
     words = "query", "--symbol", "A", "--with-quote", "--book-quotes"
-    for more in [], ["--format", "csv"], ["--format", "arrow"]:
-        assert store.cli(*words, *more).stdout == store.cli(*words, *more, "--dir", store.data).stdout
+    for form in "--format=table", "--format=csv", "--format=arrow":
+        assert store.cli(*words, form).stdout == store.cli(*words, form, "--dir", store.data).stdout
 
 
 def test_markouts_take_the_best_levels_at_each_offset(store: Store, model: Model, trades: list[int]) -> None:
@@ -370,12 +370,13 @@ def test_bars_count_each_change_of_the_best_levels(store: Store, model: Model, p
 def test_a_symbol_with_the_other_kind_of_quotes_gets_a_warning(store: Store, model: Model) -> None:
     store.load([{"timestamp": NOON, "symbol": s, "bidPrice": 1, "bidSize": 1} for s in ("Q", "BOTH")], type="quote")
     store.load([{"timestamp": NOON, "symbol": "BOTH", "isSnapshot": True, "bids": [{"price": 1, "size": 1}]}])
-    for path, parameters, words in (("events", {"with_quote": 1}, ["--with-quote"]), ("latest", {}, ["--latest"]),
+    for path, parameters, words in (("events", {"with_quote": "1"}, ["--with-quote"]),
+                                    ("latest", {"limit": "99"}, ["--latest"]),
                                     ("bars", {"price": "mid"}, ["--bars", "1m", "--price", "mid"])):
-        for symbols, of_books, code in ((["A"], False, "only-books"), (["A", "Q"], False, "only-books"),
-                                        ([], False, "only-books"), (["Q", "BOTH"], False, None),
-                                        (["NONE"], False, "unknown-symbols"),
-                                        (["Q"], True, "only-quotes"), (["A", "BOTH"], True, None)):
+        for names, of_books, code in (("A", False, "only-books"), ("A Q", False, "only-books"),
+                                      ("", False, "only-books"), ("Q BOTH", False, None), ("NONE", False, "unknown-symbols"),
+                                      ("Q", True, "only-quotes"), ("A BOTH", True, None)):
+            symbols = names.split()
             answer = store.get(path, symbol=symbols, book_quotes=of_books, format="csv", **parameters)
             assert (answer.status_code, answer.headers.get("Sluice-Warnings")) == (200, code), (path, symbols)
             chosen = [word for s in symbols for word in ("--symbol", s)] + ["--book-quotes"] * of_books
