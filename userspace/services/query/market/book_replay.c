@@ -128,7 +128,9 @@ static int book_get(struct market *m, const struct event_out *event, struct book
             return -ENOMEM;
         name_set(&b->symbol, e->symbol);
         name_set(&b->venue, e->venue);
-        b->change_sequence = b->gap_begin_ns = UINT64_MAX;
+        b->is_plain = p->is_whole;
+        b->change_sequence = p->is_whole ? 0 : UINT64_MAX;
+        b->gap_begin_ns = UINT64_MAX;
         b->next = first;
         p->book[p->books++] = b;
         *number = p->books;
@@ -262,6 +264,14 @@ static int read_ahead(struct market *m)
     };
     struct query_result part = { 0 };
 
+    if (p->read_from_ns == p->from_ns && p->after.index == 0) {
+        bool has_earlier;
+        const int e = search_once(m, ANY_SYMBOL, NULL, NULL, &has_earlier);
+
+        if (e != 0)
+            return e;
+        p->is_whole = !has_earlier;
+    }
     q.from_ns = p->read_from_ns;
     event_list_clear(&p->ahead);
     p->next = 0;
@@ -328,7 +338,7 @@ int book_replay_step(struct market *m, uint64_t time_ns, bool shows)
     for (struct replayed_book *b = p->changed; e == 0 && b != NULL; b = b->next_changed) {
         if (shows && b->shown == NULL && (e = book_replay_view(m, b, &view)) == 0)
             e = book_replay_differs(p, b, &view) < 0 ? -ENOMEM : 0;
-        b->is_plain = !b->is_odd && (b->is_plain || (b->has_snapshot && b->is_viewed));
+        b->is_plain = !b->is_odd && (b->is_plain || b->has_snapshot);
         b->stays_doubtful = false;
         if (e == 0 && b->is_plain)
             e = book_moment_give(&b->moment, apply, &b->state);
@@ -450,7 +460,6 @@ int book_replay_view(struct market *m, struct replayed_book *b, struct book_out 
 
     *ret = (struct book_out){ p->until_ns - 1, b->symbol.text, b->source.text, b->venue.text,
                               .is_doubtful = true };
-    b->is_viewed = true;
     int e = take_best(&b->state, p->depth, ret, &is_short);
 
     if (e != 0 || b->stays_doubtful)

@@ -4,7 +4,7 @@
  * (docs/design/books.md#the-replay).
  *
  * Thread:  one owner.
- * Memory:  about 2 KB for each book, and the levels of those that were viewed.
+ * Memory:  about 2 KB for each book, and the levels of those that were viewed or had a snapshot.
  * Errors:  as market_private.h.
  */
 #ifndef SLUICE_STORE_MARKET_BOOK_REPLAY_H
@@ -26,13 +26,12 @@ struct replayed_book {
     uint64_t change_sequence;
     uint64_t earlier_sequence; /* the same before the moment */
     bool has_snapshot, is_odd; /* the moment; odd: only book.c knows how to apply it */
-    bool is_viewed;
-    bool is_plain;         /* `state` is what applying all events in their order gives */
-    bool stays_doubtful;   /* until the next event */
-    bool has_stream;       /* of a collector; known once one of the next two is set */
-    uint64_t no_gap_ns;    /* no gap concerns the book before this time */
-    uint64_t gap_begin_ns; /* a gap makes the book doubtful while its snapshot has this time */
-    struct level *shown;   /* for book_replay_differs(): the bids, and then the asks */
+    bool is_plain;             /* `state` is what applying all events in their order gives */
+    bool stays_doubtful;       /* until the next event */
+    bool has_stream;           /* of a collector; known once one of the next two is set */
+    uint64_t no_gap_ns;        /* no gap concerns the book before this time */
+    uint64_t gap_begin_ns;     /* a gap makes the book doubtful while its snapshot has this time */
+    struct level *shown;       /* for book_replay_differs(): the bids, and then the asks */
     bool was_doubtful;
 };
 
@@ -41,6 +40,7 @@ struct book_replay {
     bool is_for_quotes; /* named sources have their own books, and `orders` do not count */
     uint64_t from_ns, to_ns;
     uint64_t until_ns; /* the books have all events before this time */
+    bool is_whole;     /* the query has no book event before from_ns */
     uint64_t began_ns; /* by the clock */
     /* Gets each snapshot before it is applied. It may be NULL. */
     int (*on_snapshot)(void *arg, const struct replayed_book *b, const struct event_out *event);

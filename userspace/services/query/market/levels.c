@@ -11,7 +11,7 @@
 
 #include "base/decimal.h"
 
-#define SLOTS_MIN  256u
+#define SLOTS_MIN  32u
 #define BEST_SPARE 32u /* so many of the best levels can go before all have to be sorted again */
 
 void levels_fini(struct levels *l)
