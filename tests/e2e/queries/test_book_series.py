@@ -374,7 +374,8 @@ def test_a_symbol_with_the_other_kind_of_quotes_gets_a_warning(store: Store, mod
                                     ("latest", {"limit": "99"}, ["--latest"]),
                                     ("bars", {"price": "mid"}, ["--bars", "1m", "--price", "mid"])):
         for names, of_books, code in (("A", False, "only-books"), ("A Q", False, "only-books"),
-                                      ("", False, "only-books"), ("Q BOTH", False, None), ("NONE", False, "unknown-symbols"),
+                                      ("", False, "only-books"), ("Q BOTH", False, None),
+                                      ("NONE", False, "unknown-symbols"),
                                       ("Q", True, "only-quotes"), ("A BOTH", True, None)):
             symbols = names.split()
             answer = store.get(path, symbol=symbols, book_quotes=of_books, format="csv", **parameters)

@@ -237,6 +237,7 @@ def test_described():
                 "symbol": "SYM1", "length": "1h", "count": "", "verbatim": "true",
                 "barrier": "true", "allow-stale": "true", "allow-doubtful": "true", "max-lag-s": 60, "heartbeat-s": 3,
                 "columns": "time", "decimals": 18, "with-quote": "true", "at": "now", "venue": "XNAS", "depth": 5,
+                "book-quotes": "true", "every": "change",
                 "after": get("/events?limit=1")["next"]}
     wait_until(lambda: node.status().signed_status.size == node.status().events, "all events are signed")
     size = node.status().signed_status.size
@@ -260,6 +261,10 @@ def test_described():
                 query += "&to=now"  # or the answer has no end
             if path == "/book" and not query.startswith("symbol="):
                 query += "&symbol=SYM1"
+            if path == "/book" and query.startswith(("from=", "to=")):
+                query += "&every=change"
+            if query.startswith("book-quotes="):
+                query += {"/events": "&with-quote=true&columns=price", "/bars": "&price=mid"}.get(path, "")
             if path == "/bars":
                 query += "&" * bool(query) + FEEDS
             if query.startswith(("calendar=", "listing-venue=")):

@@ -29,7 +29,7 @@ static const char examples[] =
     "Examples:\n"
     "  sluice book AAPL\n"
     "  sluice book BTCUSDT --at \"2026-12-21 10:00\" --depth 50 --json\n"
-    "  sluice book AAPL --every 1s --from 10:00 --to 11:00 --depth 5 --format csv\n"
+    "  sluice book AAPL --every change --from \"1h ago\" --depth 5 --format csv\n"
     "\n"
     "Exit codes: 0 ok, 1 the book is doubtful, or there is none, 2 usage, 3 cannot reach the\n"
     "daemon, 4 refused.\n";
