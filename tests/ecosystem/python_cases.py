@@ -469,7 +469,7 @@ def quote_ties():
 def markouts():
     """Each kind of table gets the mids that pandas finds, in the order of its rows."""
     luck = random.Random(6)
-    quotes = pd.DataFrame([dict(symbol=luck.choice(["MARK1", 'MARK,"2']), time=pd.Timestamp(NOW + n * 10 ** 7, tz="UTC"),
+    quotes = pd.DataFrame([dict(symbol=luck.choice(["MARK", 'MARK,"']), time=pd.Timestamp(NOW + n * 10 ** 7, tz="UTC"),
                                 bid_price=n + 1, bid_size=1, ask_price=n + 2, ask_size=1) for n in range(1000)])
     client.send(quotes, source="marks")
     fills = quotes.sample(200, random_state=1)[["symbol", "time"]].assign(note=object())

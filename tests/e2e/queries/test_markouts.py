@@ -234,6 +234,8 @@ def test_a_firms_own_events_get_quotes(store: Store, market: Market) -> None:
     for columns in "", "&columns=execution.qty,mid,quote_time,bid_price,ask_size":
         rows = arrow_rows(store.get(f"type=execution&offsets={LISTED}&format=arrow{columns}"))
         assert [marks_of(row) for row in rows] == expected
+    assert [marks_of(row) for row in store.csv(*words, "--source", "oms", "--source", "feed")] == expected
+    assert b"source chooses the quotes too" in store.cli("query", *words, "--source", "oms", code=4).stderr
     rows = store.csv("--type", "execution", "--with-quote", "--columns", "mid,execution.qty", "--where",
                      '{"execution": {"qty": [103]}}')
     assert [(Decimal(row["mid"]), row["execution.qty"]) for row in rows] == [((expected[3][1] or [0])[-1], "103")]

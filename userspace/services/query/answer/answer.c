@@ -570,6 +570,9 @@ const char *query_sentence(int e)
     case -ERANGE:
         return "the prices or sizes of the book, or of a bid and its ask, need more than 18 digits "
                "at one scale; ask for fewer levels, or for other symbols";
+    case -ENOMSG:
+        return "none of these sources has quotes: source chooses the quotes too, so name their "
+               "feed as well; a feed of books needs book-quotes";
     case -ENOTUNIQ:
         return "a latest event was stored after the time of --as-of: give --to TIME instead to "
                "include late arrivals, or both options to leave them out";

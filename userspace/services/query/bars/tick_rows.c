@@ -124,12 +124,12 @@ static inline int add_to_bar(const struct merging *g, const struct tick_sum *s, 
     if (!g->is_of_quotes && m->set.has_turnover)
         turnover_add(bar_turnover(&m->set, b), s->turnover / 2,
                      decimal_power(DECIMAL_SCALE_MAX - scale), s->size_scale);
-    bar_add_high_low(b, ticks_price(s->high, scale), ticks_price(s->low, scale));
+    bar_add_high_low(b, decimal_of_halves(s->high, scale), decimal_of_halves(s->low, scale));
     return bar_add_open_close(
         &m->set, b,
-        (struct bar_price){ ticks_price(s->open, scale), s->open_ns, s->open_sequence,
+        (struct bar_price){ decimal_of_halves(s->open, scale), s->open_ns, s->open_sequence,
                             .source = g->detail.source, .venue = g->venue },
-        (struct bar_price){ ticks_price(s->close, scale), s->close_ns, s->close_sequence,
+        (struct bar_price){ decimal_of_halves(s->close, scale), s->close_ns, s->close_sequence,
                             .source = g->detail.source, .venue = g->venue });
 }
 

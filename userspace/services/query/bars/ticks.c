@@ -179,7 +179,7 @@ int ticks_place_quote(struct making *m, const struct detail *d, uint64_t ns, boo
 
     if (scale > DECIMAL_SCALE_MAX || !ticks_quote_halves(&q, m->request->bar_price, &p.price))
         return 0;
-    p.price = ticks_price(p.price, scale);
+    p.price = decimal_of_halves(p.price, scale);
     e = venues_find(m, d, ticks_quote_venue(m, d), &p.venue, &c);
     e = e ?: ticks_find_bar(m, d->symbol, c, ns, ns, &b);
     if (e <= 0)

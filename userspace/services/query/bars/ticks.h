@@ -78,14 +78,6 @@ static inline bool ticks_quote_lacks(const struct making *m, const uint64_t *num
     return !ticks_quote_halves(&q, m->request->bar_price, &(__int128){ 0 });
 }
 
-/* So many halves of 10^-scale, in 10^-18 and rounded half to even. */
-static inline __int128 ticks_price(__int128 halves, unsigned scale)
-{
-    return scale < DECIMAL_SCALE_MAX
-               ? halves * (int64_t)(decimal_power(DECIMAL_SCALE_MAX - scale) / 2)
-               : (halves >> 1) + ((halves & 3) == 3);
-}
-
 /* The field with the venue whose calendar a quote has. */
 static inline uint32_t ticks_quote_venue(const struct making *m, const struct detail *d)
 {

@@ -89,6 +89,20 @@ static int find_horizon(struct marking *g, uint32_t source)
     return market_read(&g->market, &q, true, 1, note_horizon, h);
 }
 
+/* Users name the source of their executions, and forget that this chooses the quotes, too. */
+static int check_sources(struct marking *g)
+{
+    struct query q = market_query(&g->market, sluice_v1_EventType_QUOTE);
+    struct horizon last = { 0 };
+
+    if (q.sources == 0 || g->markouts->has_met_quotes)
+        return 0;
+    q.symbols = 0;
+    g->markouts->has_met_quotes = true;
+    return market_read(&g->market, &q, true, 1, note_horizon, &last)
+               ?: (last.time_ns == 0 ? -ENOMSG : 0);
+}
+
 /* --- a piece ---------------------------------------------------------------------------------- */
 
 static int take_marks(struct marking *g)
@@ -107,6 +121,7 @@ static int take_marks(struct marking *g)
         __builtin_prefetch(&a->batch.at[a->key[MIN(i + ASOF_PREFETCHED, a->keys - 1)].quote]);
         if (key->quote == 0)
             continue;
+        k->has_met_quotes = true;
         const struct asof_quote *quote = asof_quote_of(a, key, &room);
         const uint64_t *v = quote->value;
 
@@ -309,7 +324,7 @@ int markouts_join(struct markouts *k, const struct asof *left, struct market *m)
     e = prepare(&g);
     if (e == 0 && g.rows > 0)
         e = market_account(m, &part, run_query(m->parts, &g.query, &part, find_pause, &g))
-                ?: merge_offsets(&g);
+                ?: merge_offsets(&g) ?: check_sources(&g);
     watch_list_fini(&g.watch);
     free(numbers);
     return e;

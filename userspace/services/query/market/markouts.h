@@ -4,7 +4,7 @@
  *
  * Thread:  one owner.
  * Memory:  48 bytes for each row and offset of a batch, and that of asof.h.
- * Errors:  as market_private.h.
+ * Errors:  as market_private.h; -ENOMSG: none of the query's sources has any quote.
  */
 #ifndef SLUICE_QUERY_MARKET_MARKOUTS_H
 #define SLUICE_QUERY_MARKET_MARKOUTS_H
@@ -21,6 +21,7 @@ struct markouts {
     struct asof asof;
     struct horizon *horizon; /* by the number of a source in asof.texts */
     uint32_t horizons;
+    bool has_met_quotes;
 };
 
 int markouts_init(struct markouts *k, const sluice_v1_QueryRequest *request);

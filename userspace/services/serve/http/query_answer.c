@@ -305,6 +305,7 @@ static void refuse(struct query_stream *q, struct http_connection *c)
 
     switch (q->query.result) {
     case -EINVAL:
+    case -ENOMSG:
     case -ENOTUNIQ:
     case -E2BIG:
     case -EDOM:
