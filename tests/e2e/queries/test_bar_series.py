@@ -233,7 +233,6 @@ def test_local_midnight_is_an_option_that_needs_a_zone() -> None:
     for wrong, why in (("", "needs a zone"), ("&time-zone=Asia/Kolkata&to=2024-03-10T10:00Z", "two periods"),
                        ("&session=regular", "begin when it opens")):
         assert why in ask(query + wrong)["error"]
-    assert b"take no local" in node.cli("query", "--bars", "4h", "--local-midnight", "--follow", code=2).stderr
     assert "divides a day" in ask(query.replace("4h", "5h") + IN_NEW_YORK)["error"]
     node.set("time.zone", NEW_YORK)
     try:

@@ -274,7 +274,8 @@ RULES: list[Options] = [
     {"bars": "1d", "time-zone": "Asia/Tokyo", "from": "2024-03-19"}, {"bars": "1w", "time-zone": "America/New_York"},
     {"bars": "1mo", "time-zone": "UTC"}, {"bars": "30m", "session": "regular", "conditions": "cta"},
     {"bars": "1d", "session": "regular", "calendar": "cme", "from": "2024-03-19", "time-zone": "UTC"},
-    {"bars": "1m", "where": '{"price": [{"numeric": [">", 50]}]}'}, {"bars": "1h", "price": "mid"}]
+    {"bars": "1m", "where": '{"price": [{"numeric": [">", 50]}]}'}, {"bars": "1h", "price": "mid"},
+    {"bars": "4h", "local-midnight": "true", "time-zone": "Asia/Kolkata"}]
 
 
 def random_event(dice: random.Random, n: int, trades: list[Any]) -> Any:
@@ -305,6 +306,16 @@ def test_bars_with_any_rules_equal_those_of_a_query(node: Node) -> None:
             catch_up(r, node)
     for r in readers:
         r.stop()
+
+
+def test_a_bar_that_the_clocks_lengthen_is_revised_whole(node: Node) -> None:
+    midnight = 20030 * DAY + 4 * 3600 * S  # in New York, on the day that summer time ends
+    store(node, trade("first", "A", midnight))
+    with Http(node, {"bars": "4h", "local-midnight": "true", "time-zone": "America/New_York"}) as r:
+        catch_up(r, node)
+        store(node, trade("fifth hour", "A", midnight + 17000 * S))
+        catch_up(r, node)
+    assert [row["trades"] for row in r.rows] == [1, 2]
 
 
 def test_stored_bars_replace_the_trades_of_a_follower(node: Node) -> None:

@@ -56,11 +56,13 @@ int revisions_init(struct revisions *r, struct live_query *query, const struct q
                                    .from_monday = q->bar_from_monday,
                                    .zone = r->zone,
                                    .months = q->bar_months };
+    r->periods.follows_clocks =
+        q->bar_local_midnight && r->zone != NULL && !periods_are_days(&r->periods);
     /* A day may be longer in its zone, and a stored bar of the east begins before it. An auction
      * counts at another time of its day. A trade date may include a holiday and a weekend. */
     const unsigned more_days = periods_are_days(&r->periods) ? 1 + 3 * has_session : has_session;
 
-    r->reach_ns = (uint64_t)r->periods.length_s * NS_PER_S * MAX(31 * q->bar_months, 1) +
+    r->reach_ns = periods_longest_ns(&r->periods) * MAX(31 * q->bar_months, 1) +
                   more_days * DAY_NS + NS_PER_S; /* the second is for a trade's twin */
     return 0;
 }

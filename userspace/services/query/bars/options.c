@@ -111,8 +111,6 @@ const char *bars_options_end(sluice_v1_QueryRequest *r)
         return "bars cannot be that long";
     if (has_session && length_s > PERIODS_DAY_S && length_s % PERIODS_DAY_S != 0)
         return "bars of a session are shorter than a day, or have whole days";
-    if (r->bar_local_midnight && r->follow)
-        return "bars that follow take no local-midnight";
     if (r->bar_local_midnight && has_session)
         return "bars of a session begin when it opens, so they take no local-midnight";
     if (r->bar_local_midnight && PERIODS_DAY_S % length_s != 0 && length_s % PERIODS_DAY_S != 0)
