@@ -53,7 +53,7 @@ static void check_times(const struct buffer *times, const sluice_v1_QueryRequest
 {
     struct times_row row;
 
-    assert(marks_read_offsets(&(struct offsets){ 0 }, q->offsets) == 0);
+    assert(markout_read_offsets(&(struct offsets){ 0 }, q->offsets) == 0);
     for (size_t at = 0; at < times->bytes;) {
         const bool is_row = times_table_next(times, &at, &row);
 

@@ -108,17 +108,18 @@ static void add_cell(struct rows *r, unsigned i, const char *text, size_t bytes,
     r->out->bytes = (size_t)(to - r->out->at);
 }
 
-char *rows_put_mark(char *to, const struct rows *r, const struct mark *of_row, unsigned column)
+char *rows_put_markout(char *to, const struct rows *r, const struct markout *of_row,
+                       unsigned column)
 {
-    const struct mark_column c = r->columns.mark[column];
-    const struct mark *m = &of_row[c.offset];
+    const struct markout_column c = r->columns.markout[column];
+    const struct markout *m = &of_row[c.offset];
     char text[TEXT_TIME_BYTES_MAX];
     __int128 number = 0;
 
-    if (c.value == MARK_TIME ? m->time_ns == 0 : !mark_decimal(m, c.value, &number))
+    if (c.value == MARKOUT_TIME ? m->time_ns == 0 : !markout_decimal(m, c.value, &number))
         return to;
     to = rows_are_json(r) ? rows_put_key(to, &r->key[column]) : to;
-    if (c.value != MARK_TIME)
+    if (c.value != MARKOUT_TIME)
         return digits_put_price(to, number);
     if (r->columns.times == TIME_FORM_MS)
         return digits_put_parts(to, m->time_ns / NS_PER_MS, 0);
@@ -127,10 +128,11 @@ char *rows_put_mark(char *to, const struct rows *r, const struct mark *of_row, u
 }
 
 /* Returns whether the column has a value. */
-static bool add_mark(struct rows *r, unsigned column)
+static bool add_markout(struct rows *r, unsigned column)
 {
     char *to = buffer_room(r->out, ROWS_CELL_BYTES);
-    const size_t bytes = to != NULL ? (size_t)(rows_put_mark(to, r, r->marks, column) - to) : 0;
+    const size_t bytes =
+        to != NULL ? (size_t)(rows_put_markout(to, r, r->markouts, column) - to) : 0;
 
     r->out->bytes += bytes;
     return bytes > 0;
@@ -312,8 +314,8 @@ static int csv_event(struct rows *r, struct event_view views[2])
 
         if (i > 0)
             add_char(r, ',');
-        if (r->columns.mark[i].value != MARK_NONE)
-            (void)add_mark(r, i);
+        if (r->columns.markout[i].value != MARKOUT_NONE)
+            (void)add_markout(r, i);
         else if (r->columns.field[i] != NULL)
             csv_node(r, &views[0], event_message_field(&views[0], r->columns.field[i]));
         else if (member == VERBATIM || (possible >> member & 1) != 0)
@@ -357,9 +359,9 @@ static int json_chosen(struct rows *r, struct event_view views[2])
     const size_t begin = r->out->bytes;
 
     for (unsigned i = 0; e == 0 && i < r->columns.n; i++) {
-        if (r->columns.mark[i].value == MARK_NONE)
+        if (r->columns.markout[i].value == MARKOUT_NONE)
             e = json_cell(r, &views[r->columns.at[i] / ROWS_OF_QUOTE], i);
-        else if (add_mark(r, i))
+        else if (add_markout(r, i))
             add_char(r, ',');
     }
     r->out->bytes -= r->out->bytes > begin; /* the last comma */
@@ -424,7 +426,7 @@ uint32_t rows_fields(const struct rows *r)
 
     for (unsigned i = 0; !r->is_whole && i < r->columns.n; i++)
         set |= r->columns.field[i] != NULL ? rows_fields_of(r->columns.field[i])
-               : r->columns.mark[i].value == MARK_NONE
+               : r->columns.markout[i].value == MARKOUT_NONE
                    ? event_member_fields(r->columns.at[i] % ROWS_OF_QUOTE)
                    : 0;
     return set;

@@ -15,7 +15,7 @@
 #include "base/output/buffer.h"
 #include "base/protobuf/event_vectors.h"
 #include "event/bar_out.h"
-#include "event/marks.h"
+#include "event/markout.h"
 #include "event/time_form.h"
 #include "proto/admin.pb.h"
 #include "schema/schemas.h"
@@ -39,8 +39,8 @@ struct rows_columns {
     uint8_t at[ROWS_COLUMNS_MAX];
     const char *name[ROWS_COLUMNS_MAX];
     const struct schema_field *field[ROWS_COLUMNS_MAX]; /* if not NULL, the column has this field */
-    struct mark_column mark[ROWS_COLUMNS_MAX];          /* the same, unless it is MARK_NONE */
-    unsigned offsets;                                   /* the marks of each row */
+    struct markout_column markout[ROWS_COLUMNS_MAX];    /* the same, unless it is MARKOUT_NONE */
+    unsigned offsets;                                   /* the markouts of each row */
     /* If the user has chosen no columns: those of these schemas follow the usual ones. */
     struct schemas whole;
     struct event_reading *reading; /* borrowed; as of struct event_view */
@@ -58,10 +58,10 @@ struct rows {
     enum rows_format format;
     bool is_array; /* each row but the first begins with a comma */
     bool has_rows;
-    bool is_whole;            /* no columns were chosen, so events have all members */
-    bool has_messages;        /* it is a whole CSV, and columns.whole has a schema */
-    bool has_misfits;         /* a row had a chosen field that does not fit its schema */
-    const struct mark *marks; /* of the next rows_event(), if columns.offsets is not 0 */
+    bool is_whole;                  /* no columns were chosen, so events have all members */
+    bool has_messages;              /* it is a whole CSV, and columns.whole has a schema */
+    bool has_misfits;               /* a row had a chosen field that does not fit its schema */
+    const struct markout *markouts; /* of the next rows_event(), if columns.offsets is not 0 */
     struct rows_columns columns;
     struct rows_key key[ROWS_COLUMNS_MAX];
 };

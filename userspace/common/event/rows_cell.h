@@ -43,8 +43,9 @@ static inline char *rows_put_separator(char *to, struct rows *r)
 /* Writes untrusted text. ROWS_CSV makes a spreadsheet show it, and not compute it. */
 char *rows_put_text(char *to, const struct rows *r, const char *text, size_t bytes);
 
-/* Writes the value of a mark's column, in JSON with its key. Without a value, it writes nothing. */
-char *rows_put_mark(char *to, const struct rows *r, const struct mark *of_row, unsigned column);
+/* Writes a markout's column, in JSON with its key. Without a value, it writes nothing. */
+char *rows_put_markout(char *to, const struct rows *r, const struct markout *of_row,
+                       unsigned column);
 
 struct event_view;
 

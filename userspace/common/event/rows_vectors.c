@@ -21,8 +21,8 @@ struct cell {
     enum kind kind;
     const uint64_t *number; /* NULL: no row has a value */
     const uint8_t *const *text;
-    uint32_t rest; /* without a vector: the fields of which a row needs one to have a value */
-    bool is_mark;  /* the same: its value is in the marks of the row */
+    uint32_t rest;   /* without a vector: the fields of which a row needs one to have a value */
+    bool is_markout; /* the same: its value is in the markouts of the row */
     const uint64_t *scale;
     const uint64_t *pair;             /* if not NULL, a 0 is no value where this is 0, too */
     const uint64_t *quote_time;       /* if not NULL, a row has no value where this is 0 */
@@ -267,10 +267,10 @@ INLINE char *put_row(char *to, struct rows *r, struct writing *w, struct cell *c
                 *to++ = ',';
         } else if ((cell[k].rest & rest) != 0) {
             to = put_restored(to, r, w, i, k);
-        } else if (cell[k].is_mark) {
+        } else if (cell[k].is_markout) {
             const char *const before = to;
 
-            to = rows_put_mark(to, r, &w->events->marks[i * r->columns.offsets], k);
+            to = rows_put_markout(to, r, &w->events->markouts[i * r->columns.offsets], k);
             *to = ',';
             to += !is_json || to > before;
         } else if (!is_json) {
@@ -319,8 +319,8 @@ int rows_vectors(struct rows *r, const struct event_vectors *events)
 
     assert(!r->is_whole && events->rows <= EVENT_VECTOR_ROWS);
     for (; e == 0 && found < r->columns.n; found++) {
-        if (r->columns.mark[found].value != MARK_NONE)
-            cell[found] = (struct cell){ .is_mark = true };
+        if (r->columns.markout[found].value != MARKOUT_NONE)
+            cell[found] = (struct cell){ .is_markout = true };
         else if (r->columns.field[found] != NULL)
             e = find_values(&cell[found], events, r->columns.field[found], &r->has_misfits);
         else

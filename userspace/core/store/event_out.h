@@ -19,15 +19,15 @@
 
 #define EVENT_OUT_ENRICHMENT_MAX 112u /* encoded, tag and length included */
 
-struct mark;
+struct markout;
 
 struct event_out {
-    const uint8_t *event;          /* in the block */
-    uint64_t time_ns;              /* when it happened */
-    uint64_t epoch, index;         /* its place in the log */
-    uint64_t record_ns;            /* when the log took it */
-    const struct event_out *quote; /* of a trade, if it was asked for: the one in force, or NULL */
-    const struct mark *marks;      /* one for each offset that was asked for (event/marks.h) */
+    const uint8_t *event;           /* in the block */
+    uint64_t time_ns;               /* when it happened */
+    uint64_t epoch, index;          /* its place in the log */
+    uint64_t record_ns;             /* when the log took it */
+    const struct event_out *quote;  /* of a trade, if it was asked for: the one in force, or NULL */
+    const struct markout *markouts; /* one for each offset that was asked for (event/markout.h) */
     uint32_t slot;
     uint32_t event_bytes;
     uint32_t enrichment_bytes;

@@ -71,7 +71,8 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
     ROW(EVENTS, "with-quote", NULL, \
         FLAG_SET(request.market, sluice_v1_QueryRequest_Market_WITH_QUOTE), \
         "trades, or events of your own --type, each with the quote in force") \
-    ROW(EVENTS, "offsets", "LIST", FLAG_CALL(request, marks_take_offsets, .takes = MARKS_OFFSETS), \
+    ROW(EVENTS, "offsets", "LIST", \
+        FLAG_CALL(request, markout_take_offsets, .takes = MARKOUT_OFFSETS), \
         "as --with-quote, with the quote and its mid at each of these offsets\n" \
         "from the row's time, like -1s,0,1s,10s,1m") \
     ROW(EVENTS, TIMES_PARAMETER, "FILE", FLAG_TEXT(times_file, .in_full = true), \

@@ -33,7 +33,7 @@
 
 struct body_cell;
 struct event_out;
-struct mark;
+struct markout;
 struct schema;
 struct schema_field;
 
@@ -77,7 +77,7 @@ struct event_vectors {
                  uint32_t n, struct body_cell *ret, bool *is_misfit);
     /* If they were asked for: the quote of each trade, with the timestamp 0 where it has none. */
     const struct event_vectors *quote;
-    const struct mark *marks; /* the same for offsets: those of one row after the other */
+    const struct markout *markouts; /* the same for offsets: those of one row after the other */
 };
 
 #endif

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "event/marks.h"
+#include "event/markout.h"
 #include "store/gaps/missing.h"
 #include "store/gaps/runs.h"
 #include "store/gaps/stream_name.h"
@@ -78,7 +78,7 @@ struct gaps_question gaps_question_of(const sluice_v1_QueryRequest *query,
     if (query->market == sluice_v1_QueryRequest_Market_LATEST && query->as_of_ns != 0 &&
         (q.to_ns == 0 || query->as_of_ns < q.to_ns))
         q.to_ns = query->as_of_ns + 1;
-    marks_widen(query, &q.from_ns, &q.to_ns);
+    markout_widen(query, &q.from_ns, &q.to_ns);
     return q;
 }
 

@@ -165,7 +165,7 @@ static void make_request(struct admin_request *ask, const struct query_options *
         ask->query.market = sluice_v1_QueryRequest_Market_WITH_RECENT_QUOTE;
     if (o->request.quote_ties != sluice_v1_QueryRequest_QuoteTies_DEFAULT_TIES)
         ask->query.market = sluice_v1_QueryRequest_Market_WITH_QUOTE_AND_TIES;
-    if (marks_are_wanted(&o->request))
+    if (markout_is_wanted(&o->request))
         ask->query.market = sluice_v1_QueryRequest_Market_WITH_QUOTES_AT_OFFSETS;
     ask->query.has_output = wants_file(o);
     if (ask->query.has_output)

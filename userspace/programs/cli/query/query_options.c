@@ -277,8 +277,8 @@ static int read_times_file(struct query_options *o)
     return rc;
 }
 
-/* As marks_are_wanted(), before the types and the file are read. */
-static bool will_have_marks(const struct query_options *o)
+/* As markout_is_wanted(), before the types and the file are read. */
+static bool will_have_markouts(const struct query_options *o)
 {
     uint64_t number = 0;
     const bool are_trades =
@@ -302,7 +302,7 @@ int query_options_end(struct query_options *o)
     r->log_order |= o->order == QUERY_LOG_ORDER;
     if (o->common.json)
         o->format = QUERY_JSON;
-    if (o->format == QUERY_TABLE && o->shape == EVENT_SHAPE_FLAT && will_have_marks(o))
+    if (o->format == QUERY_TABLE && o->shape == EVENT_SHAPE_FLAT && will_have_markouts(o))
         o->format = QUERY_CSV; /* the lines of a table have no such columns */
     if (o->shape != EVENT_SHAPE_FLAT && (!events || o->format > QUERY_JSON))
         return cli_usage("--shape is for events as JSON");

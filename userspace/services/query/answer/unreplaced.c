@@ -13,7 +13,7 @@
 
 #include "base/alloc.h"
 #include "base/protobuf/wire.h"
-#include "event/marks.h"
+#include "event/markout.h"
 #include "proto/event.pb.h"
 #include "query/bars/amendments.h"
 #include "query/market/market.h"
@@ -564,7 +564,7 @@ void unreplaced_count(struct parts *p, const struct query *q, const sluice_v1_Qu
     struct query asked = *q;
 
     take_types(&asked, request);
-    marks_widen(request, &asked.from_ns, &asked.to_ns);
+    markout_widen(request, &asked.from_ns, &asked.to_ns);
     if (!market_gives_books(request) && !(request->book_quotes && (of_bars || request->has_times)))
         count_types(p, &asked, request, result, periods);
     asked.from_ns = 0; /* a book may need any earlier event */

@@ -90,8 +90,8 @@ static const char *check_book(const sluice_v1_QueryRequest *r, bool has_order)
 
 static const char *check_join(const sluice_v1_QueryRequest *r)
 {
-    if (marks_read_offsets(&(struct offsets){ 0 }, r->offsets) < 0)
-        return "offsets takes " MARKS_OFFSETS;
+    if (markout_read_offsets(&(struct offsets){ 0 }, r->offsets) < 0)
+        return "offsets takes " MARKOUT_OFFSETS;
     if (r->has_times && (r->types_count > 0 || r->pattern[0] != '\0' || r->as_sent ||
                          r->newest_first || r->log_order || r->after_index != 0))
         return "times-file gives the table's own rows in their order, so it takes no type, "

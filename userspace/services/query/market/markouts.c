@@ -34,7 +34,7 @@ struct marking {
     uint32_t *record; /* by left key: the number of its record + 1, or 0 */
     uint32_t *symbol; /* by left symbol: a hint for its number in the piece */
     uint32_t *text;   /* by left text: its number in the join */
-    uint32_t *target; /* by key of the piece: the number of its mark */
+    uint32_t *target; /* by key of the piece: the number of its markout */
     uint32_t rows;
     uint64_t first_ns, last_ns, pause_ns;
     bool continues; /* the piece begins where the one before has ended */
@@ -42,14 +42,14 @@ struct marking {
 
 int markouts_init(struct markouts *k, const sluice_v1_QueryRequest *request)
 {
-    return marks_read_offsets(&k->offsets, request->offsets)
+    return markout_read_offsets(&k->offsets, request->offsets)
                ?: asof_init(&k->asof, request, 0, false);
 }
 
 void markouts_fini(struct markouts *k)
 {
     asof_fini(&k->asof);
-    free(k->mark);
+    free(k->markout);
     free(k->horizon);
 }
 
@@ -105,7 +105,7 @@ static int check_sources(struct marking *g)
 
 /* --- a piece ---------------------------------------------------------------------------------- */
 
-static int take_marks(struct marking *g)
+static int take_markouts(struct marking *g)
 {
     struct markouts *k = g->markouts;
     const struct asof *a = &k->asof;
@@ -132,13 +132,14 @@ static int take_marks(struct marking *g)
             continue;
         if (MAX(v[QUOTE(price_scale)], v[QUOTE(size_scale)]) > DECIMAL_SCALE_MAX)
             return -EBADMSG;
-        k->mark[g->target[i]] = (struct mark){ .time_ns = v[ASOF_TIME],
-                                               .bid_price = wire_unzigzag(v[QUOTE(bid_price)]),
-                                               .ask_price = wire_unzigzag(v[QUOTE(ask_price)]),
-                                               .bid_size = v[QUOTE(bid_size)],
-                                               .ask_size = v[QUOTE(ask_size)],
-                                               .price_scale = (uint8_t)v[QUOTE(price_scale)],
-                                               .size_scale = (uint8_t)v[QUOTE(size_scale)] };
+        k->markout[g->target[i]] =
+            (struct markout){ .time_ns = v[ASOF_TIME],
+                              .bid_price = wire_unzigzag(v[QUOTE(bid_price)]),
+                              .ask_price = wire_unzigzag(v[QUOTE(ask_price)]),
+                              .bid_size = v[QUOTE(bid_size)],
+                              .ask_size = v[QUOTE(ask_size)],
+                              .price_scale = (uint8_t)v[QUOTE(price_scale)],
+                              .size_scale = (uint8_t)v[QUOTE(size_scale)] };
     }
     return 0;
 }
@@ -166,7 +167,7 @@ static int join_piece(struct marking *g, bool goes_on)
         asof_forget(a);
         e = watch_symbols(g, goes_on ? &g->left->symbols : &a->symbols);
     }
-    e = e ?: asof_join(a, &g->market) ?: take_marks(g);
+    e = e ?: asof_join(a, &g->market) ?: take_markouts(g);
     asof_clear(a);
     g->continues = goes_on;
     return e;
@@ -206,8 +207,8 @@ static int add_key(struct marking *g, uint32_t row, unsigned offset, uint64_t ti
 /* UINT64_MAX: that offset has no rows left. */
 static uint64_t time_at(const struct marking *g, uint32_t position, unsigned offset)
 {
-    return position < g->rows ? marks_shift(g->left->key[g->row[position]].time_ns,
-                                            g->markouts->offsets.ns[offset])
+    return position < g->rows ? markout_shift(g->left->key[g->row[position]].time_ns,
+                                              g->markouts->offsets.ns[offset])
                               : UINT64_MAX;
 }
 
@@ -215,8 +216,8 @@ static int merge_offsets(struct marking *g)
 {
     const struct asof *a = &g->markouts->asof;
     const unsigned offsets = g->markouts->offsets.n;
-    uint32_t position[MARKS_MAX] = { 0 };
-    uint64_t next_ns[MARKS_MAX] = { 0 };
+    uint32_t position[OFFSETS_MAX] = { 0 };
+    uint64_t next_ns[OFFSETS_MAX] = { 0 };
     int e = 0;
 
     for (unsigned i = 0; i < offsets; i++)
@@ -298,19 +299,19 @@ static int prepare(struct marking *g)
 
 int markouts_join(struct markouts *k, const struct asof *left, struct market *m)
 {
-    const size_t marks = (size_t)left->keys * k->offsets.n;
+    const size_t markouts = (size_t)left->keys * k->offsets.n;
     uint32_t *numbers =
-        calloc(2 * left->keys + left->symbols.n + left->texts.n + MIN(marks, PIECE_KEYS_MAX),
+        calloc(2 * left->keys + left->symbols.n + left->texts.n + MIN(markouts, PIECE_KEYS_MAX),
                sizeof *numbers);
     struct marking g = { .markouts = k, .left = left, .market = *m, .query = *m->query };
     struct query_result part = { 0 };
     int e;
 
-    if (numbers == NULL || !ALLOC_GROW(k->mark, k->marks_room, marks)) {
+    if (numbers == NULL || !ALLOC_GROW(k->markout, k->markouts_room, markouts)) {
         free(numbers);
         return -ENOMEM;
     }
-    memset(k->mark, 0, marks * sizeof *k->mark);
+    memset(k->markout, 0, markouts * sizeof *k->markout);
     g.row = numbers;
     g.record = g.row + left->keys;
     g.symbol = g.record + left->keys;

@@ -9,14 +9,14 @@
 #ifndef SLUICE_QUERY_MARKET_MARKOUTS_H
 #define SLUICE_QUERY_MARKET_MARKOUTS_H
 
-#include "event/marks.h"
+#include "event/markout.h"
 #include "query/market/asof.h"
 
 /* It begins as zeros, and then gets markouts_init(). */
 struct markouts {
     struct offsets offsets;
-    struct mark *mark; /* the result: those of one key of the left side after the other */
-    size_t marks_room;
+    struct markout *markout; /* the result: those of one key of the left side after the other */
+    size_t markouts_room;
 
     struct asof asof;
     struct horizon *horizon; /* by the number of a source in asof.texts */
@@ -33,12 +33,12 @@ static inline uint32_t markouts_keys_max(const struct markouts *k, uint32_t keys
     return 8 * keys_max / MAX(k->offsets.n, 8);
 }
 
-/* Finds the marks of the keys and records in `left`, which may have any order. */
+/* Finds the markouts of the keys and records in `left`, which may have any order. */
 int markouts_join(struct markouts *k, const struct asof *left, struct market *m);
 
-static inline const struct mark *markouts_of(const struct markouts *k, uint32_t key)
+static inline const struct markout *markouts_of(const struct markouts *k, uint32_t key)
 {
-    return &k->mark[(size_t)key * k->offsets.n];
+    return &k->markout[(size_t)key * k->offsets.n];
 }
 
 #endif

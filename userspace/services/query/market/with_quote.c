@@ -3,7 +3,7 @@
  * first only their keys, for asof.h, and then with the reader's fields. So the trades reach the
  * reader as those of any query do, and nothing of them is copied.
  *
- * With marks, the keys go to markouts.h instead, and the "trades" may be events of a user's type.
+ * For markouts, the keys go to markouts.h, and the "trades" may be events of a user's type.
  */
 #include "query/market/market_private.h"
 
@@ -36,7 +36,7 @@ struct pass {
 
 struct with_quote {
     struct asof asof;
-    struct markouts markouts; /* without offsets, unless marks are wanted */
+    struct markouts markouts; /* without offsets, unless markouts are wanted */
     struct pass of_keys, of_trades;
     struct standing standing;
     /* Trades get their own quotes. Trade ids are slow to read, so the keys are read with
@@ -68,7 +68,7 @@ struct with_quote {
     const uint8_t *text[ASOF_FIELDS][EVENT_VECTOR_ROWS];
 };
 
-static bool has_marks(const struct with_quote *w) { return w->markouts.offsets.n > 0; }
+static bool has_markouts(const struct with_quote *w) { return w->markouts.offsets.n > 0; }
 
 /* The fields of some trades that make their keys. */
 struct key_vectors {
@@ -136,7 +136,7 @@ static int read_trades(struct with_quote *w, struct pass *pass, const struct que
     to.after = pass->after;
     to.arg = w;
     to.fields |=
-        KEY_FIELDS | (marks_are_of_trades(m->request) ? EVENT_DETAIL_BIT(TRADE(currency)) : 0);
+        KEY_FIELDS | (markout_is_of_trades(m->request) ? EVENT_DETAIL_BIT(TRADE(currency)) : 0);
     to.scans = &pass->scans;
     return m->request->as_sent ? query_read(m->parts, q, &to, &w->part)
                                : standing_read(&w->standing, m->parts, q, &to, &w->part);
@@ -307,7 +307,7 @@ static int join_batch(struct with_quote *w, const struct query *q)
     w->part.full &= !w->is_full;
     e = market_account(m, &w->part, e);
     if (e == 0 && w->asof.keys > 0)
-        e = has_marks(w) ? markouts_join(&w->markouts, &w->asof, m) : asof_join(&w->asof, m);
+        e = has_markouts(w) ? markouts_join(&w->markouts, &w->asof, m) : asof_join(&w->asof, m);
     w->is_full |= q->events_read_max > 0 && m->result->events_read >= q->events_read_max;
     return e;
 }
@@ -387,8 +387,8 @@ static int on_vectors(void *arg, const struct event_vectors *trades, struct quer
 
     if (!have_next_keys(w, keys_of(trades)))
         return 1;
-    if (has_marks(w)) {
-        joined.marks = markouts_of(&w->markouts, w->next);
+    if (has_markouts(w)) {
+        joined.markouts = markouts_of(&w->markouts, w->next);
     } else {
         for (uint32_t row = 0; row < trades->rows; row++) {
             quote[row] = asof_quote_of(&w->asof, &key[row], &w->combined[row]);
@@ -446,7 +446,7 @@ static int on_event(void *arg, const struct event_out *trade)
     if (e < 0)
         return e;
     joined.quote = key->quote != 0 ? event_list_get(&w->joined, 0) : NULL;
-    joined.marks = has_marks(w) ? markouts_of(&w->markouts, w->next) : NULL;
+    joined.markouts = has_markouts(w) ? markouts_of(&w->markouts, w->next) : NULL;
     note_given(w, 1, (struct query_place){ trade->index, trade->slot, trade->epoch });
     e = w->to->each(w->to->arg, &joined);
     w->is_cut = e > 0;
@@ -473,17 +473,17 @@ static int give_batch(struct with_quote *w, struct query q)
 static int open_join(struct market *m, const struct query_reader *to)
 {
     const sluice_v1_QueryRequest *r = m->request;
-    const bool wants_marks = marks_are_wanted(r);
+    const bool wants_markouts = markout_is_wanted(r);
     struct with_quote *w = m->with_quote = alloc_sparse(sizeof *w);
 
     if (w == NULL)
         return -ENOMEM;
     w->of_keys.after = w->of_trades.after = to->after;
     w->takes_own =
-        marks_are_of_trades(r) && r->quote_ties <= sluice_v1_QueryRequest_QuoteTies_OWN_TIES;
+        markout_is_of_trades(r) && r->quote_ties <= sluice_v1_QueryRequest_QuoteTies_OWN_TIES;
     w->key_fields = w->takes_own ? EVENT_DETAIL_BIT(TRADE(venue)) : 0;
-    return asof_init(&w->asof, r, to->fields, to->vectors == NULL && !wants_marks)
-               ?: (wants_marks ? markouts_init(&w->markouts, r) : 0);
+    return asof_init(&w->asof, r, to->fields, to->vectors == NULL && !wants_markouts)
+               ?: (wants_markouts ? markouts_init(&w->markouts, r) : 0);
 }
 
 int with_quote_give(struct market *m, struct query_reader *to)

@@ -1,5 +1,5 @@
 /*
- * with_times.c - gives the rows of a user's table (times_table.h) with their marks, in the table's
+ * with_times.c - gives the rows of a user's table (times_table.h) with their markouts, in its
  * order. To the reader, they are trades that have only a symbol and a time.
  */
 #include "query/market/market_private.h"
@@ -47,7 +47,7 @@ static int give_rows(struct with_times *w, struct market *m, struct query_reader
 {
     struct event_vectors rows = { .rows = MIN(w->left.keys - w->next, EVENT_VECTOR_ROWS),
                                   .type = sluice_v1_EventType_TRADE,
-                                  .marks = markouts_of(&w->markouts, w->next) };
+                                  .markouts = markouts_of(&w->markouts, w->next) };
 
     rows.top[sluice_v1_Event_timestamp_ns_tag].number = w->time_ns;
     rows.top[sluice_v1_Event_symbol_tag] = (struct event_vector){ w->symbol_bytes, w->symbol };

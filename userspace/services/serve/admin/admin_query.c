@@ -326,7 +326,7 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
         query_leave(c);
     } else if (request->has_output) {
         open_export(c);
-    } else if (marks_are_wanted(&q->query.request)) {
+    } else if (markout_is_wanted(&q->query.request)) {
         connection_fail(c, EINVAL, false, "quotes at offsets need an output");
         query_leave(c);
     }

@@ -21,7 +21,7 @@
 #include "table/columns/schema_columns.h"
 #include "table/export/export_books.h"
 #include "table/export/export_columns.h"
-#include "table/export/export_marks.h"
+#include "table/export/export_markouts.h"
 #include "table/parquet/parquet_queue.h"
 
 /* A node has one batch for each reader, so they are smaller than the row groups of a table. */
@@ -173,8 +173,8 @@ static int describe_all(struct export *x, struct column_schema *to)
             e = add_field(x, to, chosen->field[i], chosen->name[i]);
             continue;
         }
-        x->column[i] = chosen->mark[i].value != MARK_NONE
-                           ? export_marks_column(chosen, i)
+        x->column[i] = chosen->markout[i].value != MARKOUT_NONE
+                           ? export_markouts_column(chosen, i)
                            : describe(x, chosen->at[i], chosen->field[i]);
         x->column[i].name = chosen->name[i];
         to->column[to->columns++] = &x->column[i];
@@ -420,15 +420,16 @@ static int refuse_rounding(struct export *x)
                      COLUMN_DECIMALS, DECIMAL_SCALE_MAX);
 }
 
-/* `added` is the result of adding n events to the batch. They still lack their marks. */
-static int end_rows(struct export *x, int added, const struct mark *marks, uint32_t n)
+/* `added` is the result of adding n events to the batch. They still lack their markouts. */
+static int end_rows(struct export *x, int added, const struct markout *markouts, uint32_t n)
 {
-    const int of_marks =
-        added >= 0 && x->chosen->offsets > 0 ? export_marks_put(x->batch, x->chosen, marks, n) : 0;
+    const int of_markouts = added >= 0 && x->chosen->offsets > 0
+                                ? export_markouts_put(x->batch, x->chosen, markouts, n)
+                                : 0;
 
-    if (added < 0 || of_marks < 0)
-        return MIN(added, of_marks);
-    added = MAX(added, of_marks);
+    if (added < 0 || of_markouts < 0)
+        return MIN(added, of_markouts);
+    added = MAX(added, of_markouts);
     if (added > 0 && !x->options.has_decimals)
         return refuse_rounding(x);
     if (event_batch_lost_value(x->events))
@@ -445,12 +446,12 @@ int export_event(struct export *x, const struct event_out *event,
 {
     const struct event_out *quote = event->quote;
 
-    x->text.marks = event->marks;
+    x->text.markouts = event->markouts;
     if (x->options.format == EXPORT_TEXT)
         return rows_event(&x->text, event->event, event->event_bytes, event->enrichment,
                           event->enrichment_bytes, quote != NULL ? quote->event : NULL,
                           quote != NULL ? quote->event_bytes : 0, type_name);
-    return end_rows(x, event_batch_add(x->events, event, quote, type_name), event->marks, 1);
+    return end_rows(x, event_batch_add(x->events, event, quote, type_name), event->markouts, 1);
 }
 
 /* How many rows from `from` on can be added at once? A body that is not ordinary ends them. */
@@ -480,14 +481,14 @@ int export_vectors(struct export *x, const struct event_vectors *events)
     if (x->options.format == EXPORT_TEXT && !as_events)
         return rows_vectors(&x->text, events);
     for (uint32_t from = 0, n; e == 0 && from < events->rows; from += MAX(n, 1)) {
-        const struct mark *marks =
-            events->marks != NULL ? events->marks + from * x->chosen->offsets : NULL;
+        const struct markout *markouts =
+            events->markouts != NULL ? events->markouts + from * x->chosen->offsets : NULL;
 
         n = as_events ? 0 : count_usual(x, events, from);
         if (n > 0) {
-            e = end_rows(x, event_batch_add_vectors(x->events, events, from, n), marks, n);
+            e = end_rows(x, event_batch_add_vectors(x->events, events, from, n), markouts, n);
         } else if ((e = events->event(events, from, &event)) == 0) {
-            event.marks = marks;
+            event.markouts = markouts;
             e = export_event(x, &event, NULL);
         }
     }

@@ -12,7 +12,7 @@
 #include "proto/event.pb.h"
 #include "table/columns/event_batch.h"
 #include "table/export/export_books.h"
-#include "table/export/export_marks.h"
+#include "table/export/export_markouts.h"
 
 #define REFUSE(error, ...) text_refuse(error, EXPORT_ERROR_BYTES, __VA_ARGS__)
 
@@ -24,7 +24,7 @@ static void add(struct rows_columns *list, unsigned at, const char *name)
     assert(list->n < ROWS_COLUMNS_MAX);
     list->at[list->n] = (uint8_t)at;
     list->field[list->n] = NULL;
-    list->mark[list->n] = (struct mark_column){ MARK_NONE };
+    list->markout[list->n] = (struct markout_column){ MARKOUT_NONE };
     list->name[list->n++] = name;
 }
 
@@ -47,7 +47,7 @@ static bool is_of_quote(enum event_column id)
 
 static bool has_quotes(const sluice_v1_QueryRequest *r)
 {
-    return r->market == sluice_v1_QueryRequest_Market_WITH_QUOTE && !marks_are_wanted(r);
+    return r->market == sluice_v1_QueryRequest_Market_WITH_QUOTE && !markout_is_wanted(r);
 }
 
 static void list_times_table(struct rows_columns *ret, bool is_text)
@@ -127,7 +127,7 @@ static bool is_usual(enum event_column id, const sluice_v1_QueryRequest *r,
                                event_batch_fills(id, sluice_v1_EventType_QUOTE)
                      : r->market == sluice_v1_QueryRequest_Market_BOOK
                          ? event_batch_fills(id, sluice_v1_EventType_ORDERBOOK)
-                     : marks_are_wanted(r) && r->types_count == 0
+                     : markout_is_wanted(r) && r->types_count == 0
                          ? event_batch_fills(id, sluice_v1_EventType_TRADE)
                          : r->types_count == 0;
 
@@ -169,20 +169,20 @@ static bool add_made(struct export_columns *c, const char *name, const char *suf
     return true;
 }
 
-static bool add_mark(struct export_columns *c, struct mark_column mark, const char *name,
-                     const char *suffix)
+static bool add_markout(struct export_columns *c, struct markout_column markout, const char *name,
+                        const char *suffix)
 {
     const bool fits = add_made(c, name, suffix);
 
     if (fits)
-        c->chosen.mark[c->chosen.n - 1] = mark;
+        c->chosen.markout[c->chosen.n - 1] = markout;
     return fits;
 }
 
 /* The members of the left side as text. JSON has a type's message, and CSV its fields. */
 static bool choose_left(struct export_columns *c, const sluice_v1_QueryRequest *r, bool is_json)
 {
-    const bool are_trades = marks_are_of_trades(r);
+    const bool are_trades = markout_is_of_trades(r);
     const struct schema *s = !are_trades && r->types[0] < SETTINGS_TYPES
                                  ? event_reading_schemas(&c->reading)->of[r->types[0]]
                                  : NULL;
@@ -205,11 +205,12 @@ static bool choose_left(struct export_columns *c, const sluice_v1_QueryRequest *
     return fits;
 }
 
-static int choose_usual_with_marks(struct export_columns *c, const sluice_v1_QueryRequest *r,
-                                   const struct export_options *o, char error[EXPORT_ERROR_BYTES])
+static int choose_usual_with_markouts(struct export_columns *c, const sluice_v1_QueryRequest *r,
+                                      const struct export_options *o,
+                                      char error[EXPORT_ERROR_BYTES])
 {
     const bool is_text = o->format == EXPORT_TEXT;
-    const enum mark_value last = o->format == EXPORT_PARQUET ? MARK_TIME_NS : MARK_TIME;
+    const enum markout_value last = o->format == EXPORT_PARQUET ? MARKOUT_TIME_NS : MARKOUT_TIME;
     bool fits = true;
 
     if (!is_text)
@@ -219,9 +220,9 @@ static int choose_usual_with_marks(struct export_columns *c, const sluice_v1_Que
     else
         fits = choose_left(c, r, o->text == ROWS_JSON);
     for (uint8_t i = 0; i < c->offsets.n; i++)
-        for (enum mark_value value = MARK_BID_PRICE; value <= last; value++)
-            fits &= add_mark(c, (struct mark_column){ value, i }, export_marks_name(value, is_text),
-                             c->offsets.suffix[i]);
+        for (enum markout_value value = MARKOUT_BID_PRICE; value <= last; value++)
+            fits &= add_markout(c, (struct markout_column){ value, i },
+                                export_markouts_name(value, is_text), c->offsets.suffix[i]);
     return fits ? 0
                 : REFUSE(error,
                          "the answer would have more than %u columns: choose some with `columns`, "
@@ -290,17 +291,18 @@ static int refuse_unknown(const char *name, const char *like, const sluice_v1_Qu
     return REFUSE(error, "there is no column '%s'; did you mean '%s'?", name, like);
 }
 
-/* Adds the column of a mark, or one for each offset if the name has no suffix. Returns 1 if the
+/* Adds the column of a markout, or one for each offset if the name has no suffix. Returns 1 if the
  * name is none of these. */
-static int choose_marks(struct export_columns *c, const char *name, bool is_text,
-                        char error[EXPORT_ERROR_BYTES])
+static int choose_markouts(struct export_columns *c, const char *name, bool is_text,
+                           char error[EXPORT_ERROR_BYTES])
 {
     char a[ROWS_NAME_BYTES], b[ROWS_NAME_BYTES], whole[ROWS_NAME_BYTES];
     const char *wanted = plain_name(a, name);
     const unsigned before = c->chosen.n;
 
-    for (enum mark_value value = MARK_BID_PRICE; value <= MARK_TIME_NS - is_text; value++) {
-        const char *bare = export_marks_name(value, false);
+    for (enum markout_value value = MARKOUT_BID_PRICE; value <= MARKOUT_TIME_NS - is_text;
+         value++) {
+        const char *bare = export_markouts_name(value, false);
 
         for (uint8_t i = 0; i < c->offsets.n; i++) {
             const bool is_bare = strcmp(wanted, plain_name(b, bare)) == 0;
@@ -309,10 +311,10 @@ static int choose_marks(struct export_columns *c, const char *name, bool is_text
             if (!is_bare && strcmp(wanted, plain_name(b, whole)) != 0)
                 continue;
             for (unsigned k = 0; k < before; k++)
-                if (c->chosen.mark[k].value == value && c->chosen.mark[k].offset == i)
+                if (c->chosen.markout[k].value == value && c->chosen.markout[k].offset == i)
                     return REFUSE(error, "the column '%s' is named twice", whole);
-            if (!add_mark(c, (struct mark_column){ value, i }, name,
-                          is_bare ? c->offsets.suffix[i] : ""))
+            if (!add_markout(c, (struct markout_column){ value, i }, name,
+                             is_bare ? c->offsets.suffix[i] : ""))
                 return REFUSE(error, "at most %u columns can be named", ROWS_COLUMNS_MAX);
         }
     }
@@ -334,10 +336,10 @@ static int choose(struct export_columns *c, const char *name, sluice_v1_QueryReq
         return REFUSE(error, "columns are names with commas between them, like time,symbol,price");
     if (chosen->n == ROWS_COLUMNS_MAX)
         return REFUSE(error, "at most %u columns can be named", ROWS_COLUMNS_MAX);
-    const int of_marks = choose_marks(c, name, is_text, error);
+    const int of_markouts = choose_markouts(c, name, is_text, error);
 
-    if (of_marks <= 0)
-        return of_marks;
+    if (of_markouts <= 0)
+        return of_markouts;
     r->bar_vwap |= r->what == sluice_v1_QueryRequest_What_BARS && strcasecmp(name, "vwap") == 0;
     list_all(&all, r, is_text);
     i = nearest(&all, name, &distance);
@@ -351,7 +353,7 @@ static int choose(struct export_columns *c, const char *name, sluice_v1_QueryReq
     if (distance > 0 && e < 0)
         return e == -ENOENT ? refuse_unknown(name, all.name[i], r, is_text, error) : e;
     for (unsigned k = 0; k < chosen->n; k++)
-        if (chosen->field[k] == f && chosen->mark[k].value == MARK_NONE &&
+        if (chosen->field[k] == f && chosen->markout[k].value == MARKOUT_NONE &&
             (f != NULL || chosen->at[k] == all.at[i]))
             return REFUSE(error, "the column '%s' is named twice", name);
     if (f != NULL)
@@ -391,11 +393,11 @@ int export_columns_find(struct export_columns *ret, const struct export_options 
     if (is_text && request->market == sluice_v1_QueryRequest_Market_WITH_QUOTE &&
         (options->text == ROWS_ENVELOPE || options->text == ROWS_ORIGINAL))
         return REFUSE(error, "trades with quotes have no other shape");
-    if (marks_are_wanted(request) && marks_read_offsets(&ret->offsets, request->offsets) < 0)
-        return REFUSE(error, "offsets takes " MARKS_OFFSETS);
+    if (markout_is_wanted(request) && markout_read_offsets(&ret->offsets, request->offsets) < 0)
+        return REFUSE(error, "offsets takes " MARKOUT_OFFSETS);
     ret->chosen.offsets = ret->offsets.n;
     if (ret->offsets.n > 0 && options->columns == NULL && are_events(request))
-        return choose_usual_with_marks(ret, request, options, error);
+        return choose_usual_with_markouts(ret, request, options, error);
     if (is_text && has_quotes(request) && options->columns == NULL) {
         list_trade_with_quote(&ret->chosen);
         return 0;

@@ -17,7 +17,7 @@ struct export_columns {
     /* For events as Parquet or Arrow, `at` is an enum event_column. */
     struct rows_columns chosen;
     char names[EXPORT_COLUMNS_BYTES];
-    struct offsets offsets;                       /* n is 0 in an answer without marks */
+    struct offsets offsets;                       /* n is 0 in an answer without markouts */
     char made[ROWS_COLUMNS_MAX][ROWS_PATH_BYTES]; /* the names of columns that have several parts */
 };
 

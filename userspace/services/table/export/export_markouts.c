@@ -1,7 +1,7 @@
 /*
- * export_marks.c - see export_marks.h.
+ * export_markouts.c - see export_markouts.h.
  */
-#include "table/export/export_marks.h"
+#include "table/export/export_markouts.h"
 
 #include <errno.h>
 
@@ -14,35 +14,35 @@ static const struct {
     const char *name, *json;
     enum column_type type;
 } values[] = {
-    [MARK_BID_PRICE] = { "bid_price", "bidPrice", COLUMN_DECIMAL },
-    [MARK_BID_SIZE] = { "bid_size", "bidSize", COLUMN_DECIMAL },
-    [MARK_ASK_PRICE] = { "ask_price", "askPrice", COLUMN_DECIMAL },
-    [MARK_ASK_SIZE] = { "ask_size", "askSize", COLUMN_DECIMAL },
-    [MARK_MID] = { "mid", "mid", COLUMN_DECIMAL },
-    [MARK_TIME] = { "quote_time", "quoteTime", COLUMN_TIME },
-    [MARK_TIME_NS] = { "quote_time_ns", NULL, COLUMN_LONG },
+    [MARKOUT_BID_PRICE] = { "bid_price", "bidPrice", COLUMN_DECIMAL },
+    [MARKOUT_BID_SIZE] = { "bid_size", "bidSize", COLUMN_DECIMAL },
+    [MARKOUT_ASK_PRICE] = { "ask_price", "askPrice", COLUMN_DECIMAL },
+    [MARKOUT_ASK_SIZE] = { "ask_size", "askSize", COLUMN_DECIMAL },
+    [MARKOUT_MID] = { "mid", "mid", COLUMN_DECIMAL },
+    [MARKOUT_TIME] = { "quote_time", "quoteTime", COLUMN_TIME },
+    [MARKOUT_TIME_NS] = { "quote_time_ns", NULL, COLUMN_LONG },
 };
 
 static_assert(ID_FIRST > EVENT_COLUMN_ID_MAX && ID_FIRST + ROWS_COLUMNS_MAX < SETTINGS_CUSTOM_MIN
                                                                                   << SCHEMA_ID_BITS,
               "each column of a file has its own id");
 
-const char *export_marks_name(enum mark_value value, bool is_text)
+const char *export_markouts_name(enum markout_value value, bool is_text)
 {
     return is_text ? values[value].json : values[value].name;
 }
 
-struct column export_marks_column(const struct rows_columns *chosen, unsigned number)
+struct column export_markouts_column(const struct rows_columns *chosen, unsigned number)
 {
-    return (struct column){ .type = values[chosen->mark[number].value].type,
+    return (struct column){ .type = values[chosen->markout[number].value].type,
                             .id = ID_FIRST + (int32_t)number };
 }
 
-/* The marks of one offset, in some rows. */
+/* The markouts of one offset, in some rows. */
 struct putting {
     struct column_vector *vector;
     uint32_t row, rows;
-    const struct mark *first;
+    const struct markout *first;
     unsigned step;
 };
 
@@ -57,7 +57,7 @@ static void put_times(struct putting p, uint64_t unit_ns)
     }
 }
 
-static void put_decimals(struct putting p, enum mark_value value, unsigned decimals,
+static void put_decimals(struct putting p, enum markout_value value, unsigned decimals,
                          bool *is_rounded)
 {
     const struct column_divisor by = column_divisor_of(DECIMAL_SCALE_MAX - decimals);
@@ -68,32 +68,32 @@ static void put_decimals(struct putting p, enum mark_value value, unsigned decim
         __int128 number;
 
         to[i] = 0;
-        if (mark_decimal(&p.first[i * p.step], value, &number))
-            to[i] =
-                column_divided(number, &by, value == MARK_MID ? &is_mid_rounded : &is_rounded[i]);
+        if (markout_decimal(&p.first[i * p.step], value, &number))
+            to[i] = column_divided(number, &by,
+                                   value == MARKOUT_MID ? &is_mid_rounded : &is_rounded[i]);
         else
             column_set_null(p.vector, p.row + i);
     }
 }
 
-int export_marks_put(struct column_batch *b, const struct rows_columns *chosen,
-                     const struct mark *marks, uint32_t n)
+int export_markouts_put(struct column_batch *b, const struct rows_columns *chosen,
+                        const struct markout *markouts, uint32_t n)
 {
     bool is_rounded[EVENT_BATCH_VECTOR_ROWS] = { false };
     int rounded = 0;
 
     assert(n <= EVENT_BATCH_VECTOR_ROWS && n <= b->rows);
     for (unsigned i = 0; i < chosen->n; i++) {
-        const struct mark_column c = chosen->mark[i];
-        const struct putting p = { &b->vector[i], b->rows - n, n, marks + c.offset,
+        const struct markout_column c = chosen->markout[i];
+        const struct putting p = { &b->vector[i], b->rows - n, n, markouts + c.offset,
                                    chosen->offsets };
 
-        if (c.value == MARK_NONE)
+        if (c.value == MARKOUT_NONE)
             continue;
         if (!column_make_room(p.vector, p.row, n))
             return -ENOMEM;
-        if (c.value >= MARK_TIME)
-            put_times(p, c.value == MARK_TIME && !b->schema.nanoseconds ? 1000 : 1);
+        if (c.value >= MARKOUT_TIME)
+            put_times(p, c.value == MARKOUT_TIME && !b->schema.nanoseconds ? 1000 : 1);
         else
             put_decimals(p, c.value, b->schema.decimals, is_rounded);
         p.vector->length += n;

@@ -1,7 +1,7 @@
 /*
- * marks.c - reads a list of offsets: see marks.h.
+ * markout.c - reads a list of offsets: see markout.h.
  */
-#include "event/marks.h"
+#include "event/markout.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -39,7 +39,7 @@ static const char *add_offset(struct offsets *to, const char *text)
     uint64_t number;
     const char *unit = text_number(text + (is_negative || *text == '+'), &number);
 
-    if (unit == NULL || to->n == MARKS_MAX)
+    if (unit == NULL || to->n == OFFSETS_MAX)
         return NULL;
     const size_t bytes = strcspn(unit, ", ");
     const uint64_t ns = number == 0 && bytes == 0 ? 1 : unit_ns(unit, bytes);
@@ -51,13 +51,13 @@ static const char *add_offset(struct offsets *to, const char *text)
         if (to->ns[i] == to->ns[to->n])
             return NULL;
     const int length =
-        snprintf(to->suffix[to->n++], MARKS_SUFFIX_BYTES, "_%s%" PRIu64 "%.*s",
+        snprintf(to->suffix[to->n++], OFFSET_SUFFIX_BYTES, "_%s%" PRIu64 "%.*s",
                  is_negative && number > 0 ? "minus_" : "", number, (int)bytes, unit);
 
-    return length < (int)MARKS_SUFFIX_BYTES ? skip_blanks(unit + bytes) : NULL;
+    return length < (int)OFFSET_SUFFIX_BYTES ? skip_blanks(unit + bytes) : NULL;
 }
 
-int marks_read_offsets(struct offsets *ret, const char *text)
+int markout_read_offsets(struct offsets *ret, const char *text)
 {
     *ret = (struct offsets){ .n = *text == '\0' };
     if (*text == '\0')
@@ -68,7 +68,7 @@ int marks_read_offsets(struct offsets *ret, const char *text)
     return text != NULL && *text == '\0' ? 0 : -EINVAL;
 }
 
-int marks_take_offsets(void *request, const char *name, const char *value)
+int markout_take_offsets(void *request, const char *name, const char *value)
 {
     sluice_v1_QueryRequest *r = request;
     const size_t used = strlen(r->offsets), room = sizeof r->offsets - used;
@@ -77,20 +77,20 @@ int marks_take_offsets(void *request, const char *name, const char *value)
     if (*value == '\0' ||
         (size_t)snprintf(r->offsets + used, room, "%s%s", used > 0 ? "," : "", value) >= room)
         return -EINVAL;
-    return marks_read_offsets(&(struct offsets){ 0 }, r->offsets);
+    return markout_read_offsets(&(struct offsets){ 0 }, r->offsets);
 }
 
-void marks_widen(const sluice_v1_QueryRequest *r, uint64_t *from_ns, uint64_t *to_ns)
+void markout_widen(const sluice_v1_QueryRequest *r, uint64_t *from_ns, uint64_t *to_ns)
 {
     int64_t least = 0, most = 0;
     struct offsets offsets;
 
-    if (r->offsets[0] == '\0' || marks_read_offsets(&offsets, r->offsets) < 0)
+    if (r->offsets[0] == '\0' || markout_read_offsets(&offsets, r->offsets) < 0)
         return;
     for (unsigned i = 0; i < offsets.n; i++) {
         least = MIN(least, offsets.ns[i]);
         most = MAX(most, offsets.ns[i]);
     }
-    *from_ns = marks_shift(*from_ns, least);
-    *to_ns = *to_ns != 0 ? MAX(*to_ns, marks_shift(*to_ns, most)) : 0;
+    *from_ns = markout_shift(*from_ns, least);
+    *to_ns = *to_ns != 0 ? MAX(*to_ns, markout_shift(*to_ns, most)) : 0;
 }
