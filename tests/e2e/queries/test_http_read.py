@@ -256,7 +256,8 @@ def test_described():
         target = target.replace("{old}/{new}", "1/%d" % size)
         values = {**examples, **special.get(path, {})}
         queries = [""] + [urlencode({p["name"]: p["schema"].get("enum", [values.get(p["name"])])[0]})
-                          for p in parameters if p["in"] == "query" and p["name"] != "withdrawal"]  # this log has none
+                          for p in parameters if p["in"] == "query" and p["name"] != "withdrawal"  # this log has none
+                          and (path, p["name"]) != ("/bars", "after")]  # see test_follow.py
         for query in queries:
             if path == "/subscribe" and not query.startswith("to="):
                 query += "&to=now"  # or the answer has no end
@@ -291,7 +292,7 @@ def test_described():
     for name in ("query_flags.h", "http/parameters.c"):
         with open(os.path.join(ROOT, "userspace/services/serve", name), encoding="utf-8") as source:
             text = source.read().replace("ANY_QUERY", "NOT_BOOK | BOOK").replace("NOT_BOOK", "EVENTS | BARS | LATEST")
-        text = text.replace("WATCH_LIST_PARAMETER", '"symbols-file"')
+        text = text.replace("WATCH_LIST_PARAMETER", '"symbols-file"').replace("TIMES_PARAMETER", '"times-file"')
         table += re.findall(r'ROW\(([A-Z |]+), "([\w-]+)"', text)
     for path, group in (("/events", "EVENTS"), ("/bars", "BARS"), ("/subscribe", "SUBSCRIBE"), ("/latest", "LATEST"),
                         ("/book", "BOOK")):

@@ -31,7 +31,6 @@ static const char examples[] =
     "  sluice query --from yesterday --group-by symbol --limit 10\n"
     "  sluice query --symbol AAPL --from 9:30 --bars 5m --format csv\n"
     "  sluice query --symbol AAPL --from 9:30 --bars 1m --format chart\n"
-    "  sluice query --symbol AAPL --from 9:30 --bars 1m --follow\n"
     "  sluice query --type trade --from yesterday --format parquet > trades.parquet\n"
     "  sluice query --symbol IBM --bars 1d --session regular --conditions cta --vwap\n"
     "  sluice query --symbol AAPL --offsets -1s,0,1s,1m --columns time,price,mid\n"

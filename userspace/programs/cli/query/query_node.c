@@ -157,16 +157,15 @@ static void make_request(struct admin_request *ask, const struct query_options *
         ask->query.what = sluice_v1_QueryRequest_What_BARS_OF_MONTHS;
     if (o->request.bar_with_stored)
         ask->query.what = sluice_v1_QueryRequest_What_BARS_WITH_STORED;
-    if (o->request.bar_local_midnight)
-        ask->query.what = sluice_v1_QueryRequest_What_BARS_FROM_MIDNIGHT;
+    if (o->request.quote_ties != sluice_v1_QueryRequest_QuoteTies_DEFAULT_TIES ||
+        markout_is_wanted(&o->request) || o->request.book_quotes || o->request.bar_local_midnight)
+        ask->query.what = o->request.what == sluice_v1_QueryRequest_What_BARS
+                              ? sluice_v1_QueryRequest_What_BARS_WITH_MARKET_OPTIONS
+                              : sluice_v1_QueryRequest_What_EVENTS_WITH_MARKET_OPTIONS;
     if (o->request.withdrawal != 0)
         ask->query.what = sluice_v1_QueryRequest_What_WITHDRAWN_EVENTS;
     if (o->request.quote_age_ms_max > 0)
         ask->query.market = sluice_v1_QueryRequest_Market_WITH_RECENT_QUOTE;
-    if (o->request.quote_ties != sluice_v1_QueryRequest_QuoteTies_DEFAULT_TIES)
-        ask->query.market = sluice_v1_QueryRequest_Market_WITH_QUOTE_AND_TIES;
-    if (markout_is_wanted(&o->request))
-        ask->query.market = sluice_v1_QueryRequest_Market_WITH_QUOTES_AT_OFFSETS;
     ask->query.has_output = wants_file(o);
     if (ask->query.has_output)
         query_print_describe(o, &ask->query.output);

@@ -20,6 +20,8 @@
 #define ASOF_PREFETCHED 16u        /* positions; asof.sorted has so many more */
 #define ASOF_KEYS_MIN   4096u      /* a batch may always have so many */
 #define ASOF_ANY        UINT32_MAX /* in place of a source */
+/* A record's quote has an id that a mapping has made of its contents. */
+#define ASOF_OWN_ID_BYTES 24u
 
 struct market;
 struct query;

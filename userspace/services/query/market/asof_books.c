@@ -9,8 +9,7 @@
 
 #include "query/market/book_quotes.h"
 
-#define QUOTE(field)     sluice_v1_Quote_##field##_tag
-#define CONTENT_ID_BYTES 24u /* as in asof_quotes.c */
+#define QUOTE(field) sluice_v1_Quote_##field##_tag
 
 struct joining {
     struct asof *asof;
@@ -50,7 +49,7 @@ static int on_snapshot(void *joining, const struct replayed_book *b, const struc
     index_fields_read(&f, event->event, event->event_bytes);
     const int64_t symbol = names_find(&a->symbols, 0, f.symbol, f.symbol_bytes);
 
-    if (symbol < 0 || f.id_bytes != CONTENT_ID_BYTES)
+    if (symbol < 0 || f.id_bytes != ASOF_OWN_ID_BYTES)
         return 0;
     int e = book_state_apply(&state, event);
 

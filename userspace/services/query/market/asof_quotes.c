@@ -14,11 +14,10 @@
 #include "event/event_private.h"
 #include "query/engine/scan.h"
 
-#define QUOTE(field)     sluice_v1_Quote_##field##_tag
-#define RIVALS_MAX       32u        /* a row is compared with so many picks at most */
-#define NO_POSITION      UINT32_MAX /* the batch lacks the symbol */
-#define TEXT_HINTS       64u
-#define CONTENT_ID_BYTES 24u /* of the ids that a mapping makes of an event's contents */
+#define QUOTE(field) sluice_v1_Quote_##field##_tag
+#define RIVALS_MAX   32u        /* a row is compared with so many picks at most */
+#define NO_POSITION  UINT32_MAX /* the batch lacks the symbol */
+#define TEXT_HINTS   64u
 
 struct pick {
     uint32_t position; /* of the symbol's first key that is not before the quote, or NO_POSITION */
@@ -173,7 +172,7 @@ static struct pick *pick_ties(const struct asof *a, const struct asof_symbol *ke
         const struct wire text = stripe_text(id, s->row[i].row);
 
         at = find_position(time, is_onward ? at : keys->first, keys->end, seen_ns);
-        if (at < keys->end && time[at] == seen_ns && wire_left(&text) == CONTENT_ID_BYTES)
+        if (at < keys->end && time[at] == seen_ns && wire_left(&text) == ASOF_OWN_ID_BYTES)
             *end++ = (struct pick){ at, (uint16_t)i, (uint16_t)i, .is_tie = true };
     }
     return end;

@@ -300,16 +300,15 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
     q->source = &a->source;
     q->query.request = *request;
     if (request->what == ADMIN_QUERY_WHAT_MARKET ||
+        request->what == sluice_v1_QueryRequest_What_EVENTS_WITH_MARKET_OPTIONS ||
         request->what == sluice_v1_QueryRequest_What_WITHDRAWN_EVENTS)
         q->query.request.what = sluice_v1_QueryRequest_What_EVENTS;
     if (request->what == sluice_v1_QueryRequest_What_BARS_WITH_OPTIONS ||
         request->what == sluice_v1_QueryRequest_What_BARS_OF_MONTHS ||
-        request->what == sluice_v1_QueryRequest_What_BARS_FROM_MIDNIGHT ||
+        request->what == sluice_v1_QueryRequest_What_BARS_WITH_MARKET_OPTIONS ||
         request->what == sluice_v1_QueryRequest_What_BARS_WITH_STORED)
         q->query.request.what = sluice_v1_QueryRequest_What_BARS;
-    if (request->market == sluice_v1_QueryRequest_Market_WITH_RECENT_QUOTE ||
-        request->market == sluice_v1_QueryRequest_Market_WITH_QUOTE_AND_TIES ||
-        request->market == sluice_v1_QueryRequest_Market_WITH_QUOTES_AT_OFFSETS)
+    if (request->market == sluice_v1_QueryRequest_Market_WITH_RECENT_QUOTE)
         q->query.request.market = sluice_v1_QueryRequest_Market_WITH_QUOTE;
     q->query.calendars = a->source.calendars;
     if (request->timeout_ms == 0)
