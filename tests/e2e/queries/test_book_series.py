@@ -358,6 +358,9 @@ def test_bars_count_each_change_of_the_best_levels(store: Store, model: Model, p
     assert store.rows("bars", symbol="A", **asked) == wanted
     assert store.rows("bars", symbol="A", from_=wanted[20]["time"], **asked) == wanted[20:]
     assert store.rows("bars", symbol="A", where='{"bidVenue": ["Y"]}', **asked) == []
+    later = (model.times[-1] // S + 60) * S
+    filled = store.rows("bars", symbol="A", fill=1, from_=iso(later), to=iso(later + 2 * S), **asked)
+    assert [(row["close"], row["quotes"]) for row in filled] == [(wanted[-1]["close"], 0)] * 2
     os.environ["SLUICE_BARS_PIECE"] = "8"
     try:
         pieces = store.cli("query", "--bars", "1s", "--price", price, "--book-quotes", "--json", "--dir", store.data)

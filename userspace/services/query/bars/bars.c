@@ -438,6 +438,7 @@ static int look_back(struct bars *a, const struct query *q, struct query_result 
                                        .calendar = m->calendar,
                                        .unlisted = m->unlisted,
                                        .choices = m->choices,
+                                       .book_quotes = m->book_quotes,
                                        .looks_back = true };
     e = take_request(earlier) ?: pieces_begin(&earlier->pieces, whole(earlier));
     while ((e = e ?: make_bars(earlier)) == 0) {
