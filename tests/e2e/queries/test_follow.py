@@ -17,7 +17,7 @@ from bar_model import DAY, S
 from follow_rig import (Command, Http, Options, Reader, Row, ask, cancel, http_address, store, target, trade, with_http,
                         words)
 from sluice_cluster import Cluster
-from sluice_node import BIN, SEED, WAIT_S, Node, ev, free_port, wait_until
+from sluice_node import BIN, SEED, WAIT_S, Node, Stream, client_frame, ev, free_port, wait_until, wire
 from test_given_up import kill, launch
 from test_removed_clients import entry, equip, give
 
@@ -131,6 +131,25 @@ def test_new_trades_of_a_second_source_get_a_warning(node: Node, reader: Kind) -
         r.has(1)
         store(node, trade(2, "A", T + S), trade(2, "A", T + S, source="vendor"))
         r.hears("not compared for second copies")
+
+
+@pytest.mark.parametrize("options", [{}, {"bars": "1m"}], ids=["events", "bars"])
+def test_each_new_gap_gets_a_warning(node: Node, reader: Kind, options: Options) -> None:
+    def send(seq: int) -> None:
+        events = [trade(seq, "A", time.time_ns())]
+        with Stream(node.port) as s:
+            batch = ev.EventBatch(events=events, producer="p", seq=seq, consecutive=True)
+            s.send(client_frame(2, wire.Batch(request=1, batch=batch).SerializeToString()))
+            assert s.receipt().accepted == 1
+
+    send(1)
+    with reader(node, options) as r:
+        r.until(lambda: r.rows, "the history has come")
+        for gaps, seq in enumerate((3, 5), 1):
+            send(seq)
+            r.until(lambda: r.said.count("a feed has a gap") == gaps, "the reader is told of the gap")
+    with reader(node, options | {"after": last_position(node, options)}) as r:
+        r.hears("a feed has a gap")
 
 
 def last_position(node: Node, options: Options) -> str:

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from ._answer import Answer, escaped
-from ._errors import (IncompleteError, RequestError, RetentionError, RollbackError, UnavailableError, WithdrawalError,
-                      require)
+from ._errors import (GapWarning, IncompleteError, RequestError, RetentionError, RollbackError, UnavailableError,
+                      WithdrawalError, require)
 from ._network import Cluster, Patience
 
 if TYPE_CHECKING:
@@ -86,4 +86,4 @@ class Following(Answer):
                 error.number = mark["withdrawal"]
             raise error
         if message:
-            warnings.warn(message, stacklevel=2)
+            warnings.warn(message, GapWarning if message.startswith("events may be missing") else None, stacklevel=2)

@@ -16,19 +16,21 @@
 #include "query/engine/filter.h"
 #include "query/follow/recall.h"
 #include "query/index/format/fields.h"
+#include "store/gaps/list.h"
 
 #define REASON(name)     sluice_v1_QueryMark_Reason_##name
 #define RECORDS_PER_TURN 16u
 #define IDLE_TURN_NS     (200 * NS_PER_MS)
 #define PAUSE_NS_MIN     (10 * NS_PER_MS) /* after a round */
 #define CLOSE_AFTER_NS   NS_PER_S         /* a bar stays open for trades that are on their way */
+#define GAPS_EVERY_NS    NS_PER_S
 #define TRADED_SYMBOLS   1024u
 #define POSITION_BYTES   sizeof((sluice_v1_QueryMark *)0)->position
 #define POSITION_NUMBERS                                                                           \
     "_%" PRIx64 "_%" PRIx64 "_%" PRIx32 "_%" PRIx64 "_%" PRIx64 "_%" PRIx64 "_%" PRIx32
 
-/* Each is told once. They continue the numbers of enum bar_warning. */
-enum { WARNS_OF_MISFITS = BAR_WARNINGS, WARNS_OF_COPIES, WARNS_OF_REGION };
+/* Each is told once, or once for each gap. They continue the numbers of enum bar_warning. */
+enum { WARNS_OF_MISFITS = BAR_WARNINGS, WARNS_OF_COPIES, WARNS_OF_REGION, WARNS_OF_GAP };
 
 /* What a reader has. A mark gives it as text. */
 struct place {
@@ -54,7 +56,8 @@ struct following {
     bool has_sliced;  /* since the last turn */
     bool has_started; /* the follower */
     bool is_live;
-    uint64_t turn_ns, mark_ns; /* monotonic: when the next turn and the next mark are due */
+    uint64_t turn_ns, mark_ns;    /* monotonic: when the next turn and the next mark are due */
+    uint64_t gaps_ns, gaps_index; /* when gaps may be counted again; the last record they cover */
     uint32_t warnings, told_warnings;
     struct query wanted;
     struct filter filter;
@@ -459,6 +462,7 @@ static const char *warning_text(unsigned warning)
                             "for second copies: name the sources that you want",
         [WARNS_OF_REGION] = "the other region is unreachable, so this node may have missed a "
                             "failover",
+        [WARNS_OF_GAP] = "events may be missing: a feed has a gap (see sluice gaps)",
     };
 
     return warning < BAR_WARNINGS ? bar_warning_texts[warning].sentence : text[warning];
@@ -546,6 +550,27 @@ static bool plan_round(struct following *f, const struct record_source *log)
     return q->result == 0 && !q->more;
 }
 
+/* The server has told the gaps of the history, but one may have begun while a resumed reader was
+ * away. Only a new record can add one. */
+static void look_for_gaps(struct following *f, uint64_t last)
+{
+    struct live_query *q = f->query;
+    const uint64_t now_ns = clock_monotonic_ns();
+
+    if (q->gaps.count == NULL || last == f->gaps_index || now_ns < f->gaps_ns)
+        return;
+    const struct gaps_question question = gaps_question_of(&q->request, &q->watch);
+    const uint32_t gaps = q->gaps.count(q->gaps.arg, &question);
+
+    if (gaps > (f->is_resumed && f->gaps_index == 0 ? 0 : q->end.gaps)) {
+        f->warnings |= 1u << WARNS_OF_GAP;
+        f->told_warnings &= ~(1u << WARNS_OF_GAP);
+    }
+    q->end.gaps = gaps;
+    f->gaps_index = last;
+    f->gaps_ns = now_ns + GAPS_EVERY_NS;
+}
+
 static void run_follower(struct following *f, const struct record_source *log)
 {
     const sluice_v1_Freshness node = record_source_freshness(log, clock_monotonic_ns());
@@ -558,6 +583,7 @@ static void run_follower(struct following *f, const struct record_source *log)
         return;
     }
     f->warnings |= (uint32_t)heartbeat_is_suspect(&node) << WARNS_OF_REGION;
+    look_for_gaps(f, log->last(log->arg));
     f->matcher.type_name = log->type_names(log->arg);
     if (f->is_bars && f->next.index == 0) {
         f->next.clock_ns = clock_of(f, log);
