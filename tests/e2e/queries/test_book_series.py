@@ -388,6 +388,8 @@ def test_a_symbol_with_the_other_kind_of_quotes_gets_a_warning(store: Store, mod
                 assert (b"--book-quotes" in store.cli("query", *words, *chosen, *place).stderr) == (
                     code in ("only-books", "only-quotes"))
     assert "Sluice-Warnings" not in store.get("latest", type="trade").headers
+    empty = store.session.post(f"http://{store.http}/events?times-file=body", data="symbol,time\n", timeout=WAIT_S)
+    assert (empty.json()["events"], empty.headers.get("Sluice-Warnings")) == ([], None)
 
 
 def load_databento(store: Store, rows: list[Row]) -> list[Row]:

@@ -514,11 +514,12 @@ static int give(struct asking *a, char error[ANSWER_ERROR_BYTES])
 }
 
 /* Is it a join or a query for bars of quotes? The latest events check their quotes themselves. */
-static bool needs_quotes(const sluice_v1_QueryRequest *r)
+static bool needs_quotes(const sluice_v1_QueryRequest *r, const struct query *q)
 {
     if (r->what == sluice_v1_QueryRequest_What_BARS)
         return r->bar_price != sluice_v1_QueryRequest_Price_TRADED;
-    return r->market == sluice_v1_QueryRequest_Market_WITH_QUOTE;
+    return r->market == sluice_v1_QueryRequest_Market_WITH_QUOTE &&
+           !(r->has_times && q->symbols == 0); /* an empty table */
 }
 
 /* Answers, and then counts what withdrawals have taken from the range that the answer has used. */
@@ -526,7 +527,7 @@ static int give_and_count(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
     struct query asked = a->query;
     bool has_other_quotes = false;
-    int e = a->from->counts_withdrawn && needs_quotes(a->request)
+    int e = a->from->counts_withdrawn && needs_quotes(a->request, &asked)
                 ? market_check_quotes(a->from->parts, &asked, a->request, false, &has_other_quotes)
                 : 0;
 
