@@ -490,6 +490,8 @@ def markouts():
     assert client.markouts(plain[:0], "1s", columns=["mid"]).to_arrow().shape == (0, 1)
     with raises(sluice.DataError, "no column 'time'"):
         client.markouts(plain[["symbol"]])
+    with raises(sluice.DataError, "time has no time zone: give time_zone="):
+        client.markouts(local)
     with raises(sluice.DataError, "row 0 has no time"):
         client.markouts(plain.assign(time=plain.time.shift()))
     with raises(sluice.RequestError, "different offsets"):

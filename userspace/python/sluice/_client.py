@@ -315,7 +315,8 @@ class Client:
             return self._ask("/events", options, with_quote=True, offsets=text, type=left)
         require("joining a table with quotes", "pyarrow", "numpy")
         from . import _times_table
-        return self._ask("/events", options, _times_table.as_csv(left, on), offsets=text, times_file="body")
+        table = _times_table.as_csv(left, on, bool(options.get("time_zone")))
+        return self._ask("/events", options, table, offsets=text, times_file="body")
 
     def bars(self, symbol: Names = None, length: str | timedelta = "1m", *, start: Time = None, end: Time = None,
              **options: object) -> Answer:

@@ -26,7 +26,7 @@ def columns_of(data: Any, names: tuple[str, str]) -> Any:
     return table.select(names)
 
 
-def as_csv(data: Any, on: tuple[str, str]) -> bytes:
+def as_csv(data: Any, on: tuple[str, str], has_zone: bool) -> bytes:
     table = columns_of(data, on)
     if len(table) > ROWS_MAX:
         raise DataError(f"the table has {len(table):,} rows, and may have {ROWS_MAX:,}: divide it, or send it as a "
@@ -39,6 +39,8 @@ def as_csv(data: Any, on: tuple[str, str]) -> bytes:
         times = times.cast(pa.timestamp("ns", "UTC"))
         if len(times) > 0 and pc.min(times).value >= YEAR_1980_NS:
             times = times.cast(pa.int64())  # far quicker to write and to read
+    elif pa.types.is_temporal(times.type) and not has_zone:
+        raise DataError(f"{on[1]} has no time zone: give time_zone=")
     elif pa.types.is_floating(times.type):
         raise DataError(f"{on[1]} has floats, which cannot hold a time exactly")
     text = pa.BufferOutputStream()
