@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/format_rest.h"
+#include "base/job/budget.h"
 #include "config/settings/settings.h"
 #include "net/port.h"
 
@@ -304,7 +305,12 @@ static void answer(struct admin_answerer *a, struct admin_connection *c,
 
 static int request_find(const struct admin_connection *c, size_t *head, size_t *body)
 {
-    return admin_frame_find(c->in, c->in_bytes, ADMIN_REQUEST_BYTES_MAX, head, body);
+    const int e = admin_frame_find(c->in, c->in_bytes, ADMIN_REQUEST_BYTES_MAX, head, body);
+
+    /* A table of times needs its size again when it is decoded. */
+    return e == -EAGAIN && c->in_bytes > WATCH_LIST_BYTES_MAX && budget_is_spent(c->in_bytes)
+               ? -ENOMEM
+               : e;
 }
 
 bool connection_runnable(const struct admin_connection *c, const struct record_source *log,

@@ -17,6 +17,7 @@
 
 #include "base/clock.h"
 #include "base/format_rest.h"
+#include "base/job/budget.h"
 #include "base/text.h"
 #include "net/http/http_response.h"
 #include "query/follow/position.h"
@@ -24,6 +25,7 @@
 #define SENTENCE_BYTES   640u
 #define UNREAD_BYTES_MAX HTTP_HEAD_BYTES_MAX /* further pipelined requests wait in the socket */
 #define LENT_BYTES_MIN   (64u << 10) /* a smaller piece is copied, and sent with its neighbours */
+#define BODY_BYTES_SMALL (2u << 20)
 
 int http_connection_open(struct http_connection **ret, int fd, struct tls *tls, const void *bytes,
                          size_t n, uint64_t now_ns)
@@ -373,6 +375,7 @@ static bool wants_body(const struct http_connection *c)
 }
 
 /* Moves unread input to the body, and refuses a request whose body cannot be taken. */
+/* A large body is refused unless the node has room for what the query makes of it. */
 static void take_body(struct http_connection *c)
 {
     struct http_upload *u = &c->upload;
@@ -397,7 +400,8 @@ static void take_body(struct http_connection *c)
         http_refuse(c, 413, "the body has at most %zu bytes", u->bytes_max);
     else if (read == CHUNKS_WRONG)
         http_refuse(c, 400, "the chunks of the body cannot be read");
-    else if (u->body.failed || c->unread.failed)
+    else if (u->body.failed || c->unread.failed ||
+             (u->body.bytes > BODY_BYTES_SMALL && budget_is_spent(u->body.bytes)))
         http_refuse(c, 503, "no memory for the body");
     else
         u->is_whole = read == CHUNKS_DONE;
