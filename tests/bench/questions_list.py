@@ -73,7 +73,7 @@ class Question:
             return (f"select {PERIODS[self.length]} as time, symbol, arg_min({price}, n) as open, "
                     f"max({price}) as high, min({price}) as low, arg_max({price}, n) as close, {totals} "
                     f"from {table} where {chosen} group by 1, 2 order by 1")
-        if self.executions:  # one join of all offsets takes less than half as long as five
+        if self.executions:  # one join for all offsets sorts the quotes once
             mids = ", ".join(f"any_value(mid) filter (s = {s}) as {name}" for name, s in MIDS.items())
             return (f"select e.time, e.symbol, {mids} from (select *, epoch_ns(time) + s * 1000000000 as ns from "
                     f"{self.executions}, (select unnest({list(MIDS.values())})::bigint as s)) e asof left join "

@@ -312,6 +312,25 @@ SECTIONS = [
             for name in ("Parquet", "CSV", "JSON")
         ]),
     ]),
+    Section("Markouts", """
+        The same node gets a table of executions with the question, and gives the mid at five offsets among its 6
+        million quotes. The peers have that table already, and only the last quote of each symbol and time. A figure is
+        the peer's best time over Sluice's.""", [
+        Part("markouts", "questions SLUICE_BENCH_ARGUMENTS='--question markouts few_markouts --state sealed'", [
+            Row(ASKED % ("sealed", f"{mark}{name}_ratio"), f"{words}, beside {peer}", RATIO)
+            for name, words in (("markouts", "100,000 executions"), ("few_markouts", "2,000 executions in 20 symbols"))
+            for mark, peer in (("", "DuckDB"), ("polars_", "Polars"))
+        ]),
+    ]),
+    Section("SQL", """
+        `client.sql` runs ten statements of an analyst on the same node, such as turnover, a time-weighted spread and
+        volume by side. The same DuckDB runs them on its own tables. Below 1, `client.sql` is slower.""", [
+        Part("sql", "sql", [
+            Row("sql_mean_of_10", "DuckDB's time over that of `client.sql`, by the geometric mean", RATIO),
+            Row("sql_rare_ms", "a statement about a rare symbol", MS),
+            Row("sql_rare_by_hand_ms", "the same on a query that names the symbol", MS),
+        ]),
+    ]),
     Section("Your own messages", """
         One node gets 2 million executions with a schema of 12 fields, and another as many trades of the same size. A
         figure is the executions' time over the trades', so below 1 the executions are faster.""", [
@@ -341,6 +360,14 @@ SECTIONS = [
         Part("market", "market SLUICE_BENCH_ARGUMENTS=latest SLUICE_BENCH_PACK=0", [
             Row("latest_first_ms", "the first `/latest`, as Arrow", MS),
             Row("latest_ms_p50", "the next, after 1,000 new events", MS),
+        ]),
+    ]),
+    Section("Books over time", """
+        A query gives ten levels for each second of an hour, as Arrow. A figure is its time over that of the single book
+        at the hour's end, which replays the same changes. Neither finds a cached state.""", [
+        Part("book_hour", "market SLUICE_BENCH_ARGUMENTS='book_hour book_busy_hour' SLUICE_BENCH_PACK=0", [
+            Row("book_hour_by_replay_ratio", "36,000 changes of ten levels", RATIO),
+            Row("book_busy_hour_by_replay_ratio", "a million changes of one level", RATIO),
         ]),
     ]),
     Section("Bars that follow", """
