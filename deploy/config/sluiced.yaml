@@ -123,8 +123,8 @@ admin:
   # ADDRESS:PORT (usually port 7402) for `sluice` on other machines, over TLS only. An admin's
   # certificate allows everything, a reader's allows reading. Empty: off.
   listen: ""
-  # How many `sluice tail` can follow the log at one time, half of them over TLS. Other
-  # commands do not count. Allowed: 1 to 1024.
+  # How many `sluice tail` and `sluice query` can follow the log at one time, half of them
+  # over TLS. Other commands do not count. Allowed: 1 to 1024.
   connections_max: 16
 
 ingest:

@@ -385,7 +385,8 @@ static void nothing_of_an_old_copy_of_a_segment_is_applied(void **state)
     run(command);
     t.applied_entries = t.applied_events = 0;
     assert_true(test_app_try_start(&t, error) < 0);
-    assert_non_null(strstr(error, "the segment of record 1 is damaged"));
+    if (strstr(error, "the segment of record 1 is damaged") == NULL)
+        fail_msg("%s", error);
     assert_int_equal(t.applied_entries, 0);
     snprintf(command, sizeof command, "cp new.seg %s", first);
     run(command);

@@ -198,7 +198,7 @@ static void every_figure_on_the_page_is_the_codes(void **state)
           0, false },
         { "late events that wait at a worker", LATE_BLOCKS, "blocks", 0, false },
         { "workers", CONFIG_WORKERS_MAX, "", 0, false },
-        { "`sluice tail` at one time", c.admin.connections_max, "",
+        { "`sluice tail` and `sluice query --follow` at one time", c.admin.connections_max, "",
           most_of("admin.connections_max"), false },
         { "symbols of a query", WATCH_LIST_MAX, "", 0, false },
         { "sources of a query", ITEMS(sluice_v1_QueryRequest, sources), "", 0, false },

@@ -124,7 +124,7 @@ static void a_buffer_too_small_by_a_byte_is_told(void **state)
 
 static void lengths_at_the_limit_are_taken_and_above_are_not(void **state)
 {
-    static const uint8_t at_limit[] = { 0x80, 0x80, 0x80, 1 }, above[] = { 0x81, 0x80, 0x80, 1 };
+    static const uint8_t at_limit[] = { 0x80, 0x80, 0x80, 9 }, above[] = { 0x81, 0x80, 0x80, 9 };
     static const uint8_t wide[] = { 0x82, 0x80, 0x80, 0x80, 0x00 };
     static const uint8_t widest[] = { 0x80, 0x80, 0x80, 0x80, 0x80, 0x00 };
     size_t head, body;

@@ -209,7 +209,7 @@ static void garbage_gets_one_sentence_and_the_door(void **state)
         int code;
     } cases[] = {
         { "\xff\xff\xff\xff\xff\xff", 6, EBADMSG }, /* no length */
-        { "\x80\x80\x80\x02", 4, EMSGSIZE },        /* 4 MiB */
+        { "\x80\x80\x80\x0a", 4, EMSGSIZE },        /* 20 MiB */
         { "\x00", 1, EBADMSG },                     /* no body */
         { "\x02\x0a\x05", 3, EBADMSG },             /* body longer than the message */
         { "\x04\x0a\x00\x12\x00", 5, EBADMSG },     /* two bodies */

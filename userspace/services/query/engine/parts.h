@@ -52,7 +52,7 @@ struct part {
     _Atomic unsigned users;
     _Atomic uint8_t contents; /* noted by the first query for bars, so that others need not look */
     _Atomic bool is_in_known_symbols; /* see answer/unknown_symbols.h */
-    _Atomic bool has_noted_symbols; /* these two: see bars/shared_symbols.h */
+    _Atomic bool has_noted_symbols;   /* these two: see bars/shared_symbols.h */
     _Atomic uint64_t trade_source;
     enum part_form form;
     struct sealed_segment segment; /* first and next: of the file */
