@@ -11,12 +11,14 @@
   book_hour_by_replay_ratio          ten levels for each second of an hour of 36,000 such changes, as Arrow, over /book
                                      at the hour's end; neither finds a cached state
   book_busy_hour_by_replay_ratio     the same for an hour of 1,000,000 changes of one level near the top
+  snapshots_*_ten_times_ratio        processor time of quotes from the books of 1,000 symbols, for 1,000,000 events over
+  updates_*_ten_times_ratio          100,000: join, markouts, latest, and bars of the second half. One snapshot or many
   with_quote_ms_p50                  a symbol's day of 200,000 trades and 2 million quotes, as Arrow
   with_quote_duckdb_by_sluice        DuckDB's ASOF JOIN of the same events in Parquet, by that time
 
 Each other figure comes twice: of segments with indexes, and with _packed of local packs. DuckDB is the one that
 `make test-ecosystem` has installed. The arguments choose among the parts latest, book, book_hour, book_busy_hour,
-with_quote, latest_history and book_history. SLUICE_BENCH_PACK=0 skips the figures with _packed.
+with_quote, latest_history, book_history, snapshots and updates. SLUICE_BENCH_PACK=0 skips the figures with _packed.
 """
 import glob
 import os
@@ -79,6 +81,20 @@ def changes(n: int, span_ns: int = DAY_NS, levels: int = 10, away_max: int = 150
     for i in range(n):
         yield event(3, i, START_NS + i * span_ns // n, b"BTC",
                     (some[i % 5003] if i else snapshot + number_field(7, 1)) + number_field(6, i + 1))
+
+
+def books(n: int, symbols: int, are_snapshots: bool) -> Iterator[bytes]:
+    """A thousand events a second. Each book begins with a snapshot, and a trade follows every second event."""
+    snapshot = b"".join(field(side, numbers(2 * (600 + (away if side == 2 else -away)), away))
+                        for side in (1, 2) for away in range(1, 11)) + number_field(7, 1)
+    sequence = [0] * symbols
+    for i in range(n):
+        s = i if i < symbols else random.randrange(symbols)
+        sequence[s] += 1
+        levels = snapshot if are_snapshots or i < symbols else field(1, numbers(2 * (599 - i % 5), 1 + i % 97))
+        yield event(3, 2 * i, START_NS + i * 10**6, b"S%d" % s, levels + number_field(6, sequence[s]))
+        if i % 2:
+            yield event(1, 2 * i + 1, START_NS + i * 10**6 + 1, b"S%d" % random.randrange(symbols), numbers(1200, 0, 1))
 
 
 def send(node: Node, events: Iterable[bytes]) -> None:
@@ -217,6 +233,25 @@ def book_costs(n: int) -> list[float]:
     return first_costs("book%d" % n, "books", changes(n), ["book?symbol=BTC"])
 
 
+BOOK_QUOTES = {"join": "events?with-quote=true", "markouts": "events?with-quote=true&offsets=-1s,5s",
+               "latest": "latest?type=quote", "bars": "bars?length=1m&price=mid&from={}"}
+
+
+def book_quote_costs(are_snapshots: bool, n: int) -> list[float]:
+    middle = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(START_NS // 10**9 + n // 2000))
+    costs = []
+    with Node("quotes%d_%d" % (are_snapshots, n), http__listen="127.0.0.1:%d" % free_port(),
+              log__segment_bytes="16MiB", log__pack_after_s=0, log__pack_padded_after_s=0) as node:
+        send(node, books(n, 1000, are_snapshots))
+        wait_until(lambda: len(glob.glob(node.data + "/log/0*.seg")) == 1, "the segments are packed", 300)
+        get(node, "events?limit=1&order=newest")  # this transcodes the open segment
+        for path in BOOK_QUOTES.values():
+            before = time.clock_gettime(~node.process.pid << 3 | 2)
+            get(node, path.format(middle) + "&book-quotes=true&format=arrow")
+            costs.append(time.clock_gettime(~node.process.pid << 3 | 2) - before)
+    return costs
+
+
 def history(names: list[str], costs: Callable[[int], list[float]], n: int) -> None:
     for name, short, long in zip(names, costs(n), costs(10 * n)):
         print("# %s: %.1f and %.1f ms" % (name, 1000 * short, 1000 * long), file=sys.stderr)
@@ -229,10 +264,12 @@ PARTS: dict[str, tuple[Callable[[], Iterator[bytes]], Callable[[Node, str], None
     "book_busy_hour": (lambda: changes(1_000_000, DAY_NS // 24, 1, 30), partial(book_hour, "book_busy_hour")),
     "with_quote": (lambda: ticks(2_200_000, 1), with_quote)}
 
-for part in sys.argv[1:] or [*PARTS, "latest_history", "book_history"]:
+for part in sys.argv[1:] or [*PARTS, "latest_history", "book_history", "snapshots", "updates"]:
     if part == "latest_history":
         history(["latest_first", "latest_as_of"], latest_costs, 200_000)
     elif part == "book_history":
         history(["book_first"], book_costs, 30_000)
+    elif part in ("snapshots", "updates"):
+        history([part + "_" + name for name in BOOK_QUOTES], partial(book_quote_costs, part == "snapshots"), 100_000)
     else:
         in_both_tiers(part, PARTS[part][0](), PARTS[part][1])

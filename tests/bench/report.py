@@ -370,6 +370,14 @@ SECTIONS = [
             Row("book_busy_hour_by_replay_ratio", "a million changes of one level", RATIO),
         ]),
     ]),
+    Section("Quotes from books", """
+        A node has the books of 1,000 symbols, and half as many trades. A figure is the processor time of a query for
+        a million book events over that for 100,000. The updates follow one snapshot of each book.""", [
+        Part("book_quotes", "market SLUICE_BENCH_ARGUMENTS='snapshots updates'", [
+            Row(f"{feed}_{query}_ten_times_ratio", f"{feed}: {query}", RATIO)
+            for feed in ("snapshots", "updates") for query in ("join", "markouts", "latest", "bars")
+        ]),
+    ]),
     Section("Bars that follow", """
         A node has 2 million trades of 100 symbols. One client [follows](../read/follow.md) the minute bars of all
         symbols over HTTP. The time runs from a single trade's receipt until that client has it in its bar.""", [

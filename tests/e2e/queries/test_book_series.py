@@ -2,6 +2,7 @@
 Python, and disturbed ones with the node's answer for a single time."""
 import bisect
 import csv
+import functools
 import io
 import itertools
 import json
@@ -245,6 +246,42 @@ def test_each_row_equals_the_single_book_of_its_time(store: Store, seed: int) ->
         assert book == book_of(store.single(symbol=symbol, at=at, depth=depth, **together)), at
 
 
+def test_a_quiet_source_is_there_from_the_beginning(store: Store) -> None:
+    snapshot = {"isSnapshot": True, "bids": [{"price": 1, "size": 1}]}
+    store.load([{"timestamp": NOON - 9 * 86400 * S, "source": "quiet"}, *({"timestamp": NOON + n} for n in range(300))],
+               symbol="QUIET", **snapshot)
+    assert [row[1] for row in store.series(symbol="QUIET", every="change", from_=iso(NOON + S))] == ["feed", "quiet"]
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_quotes_of_many_books_equal_the_single_books(store: Store, seed: int) -> None:
+    """The books are enough for a lead-in, and the trades for several batches, whose offsets overlap."""
+    luck, source = random.Random(seed), f"many{seed}"
+    symbols = [f"N{seed}.{n}" for n in range(6)]
+    store.load([event | {"symbol": symbol} for n, symbol in enumerate(symbols) for event in disturbed(luck, n % 3 > 0)],
+               source=source)
+    keys = sorted((NOON + luck.randrange(60, 200, 7) * MS + 1, luck.choice(symbols)) for _ in range(5000))
+    store.load([{"timestamp": ns, "symbol": s} for ns, s in keys], type="trade", source=source, price=1, size=1)
+
+    @functools.cache
+    def wanted(symbol: str, ns: int) -> tuple[Any, ...]:
+        *sides, doubt = book_of(store.single(symbol=symbol, at=iso(ns - 1), depth=1))
+        return tuple(side[0][i] if side and not doubt else None for side in sides for i in (0, 1))
+
+    asked = {"symbol": symbols, "book_quotes": 1}
+    quotes = [wanted(symbol, ns) for ns, symbol in keys]
+    assert [quote_of(row) for row in store.rows("events", with_quote=1, **asked)] == quotes
+    assert [quote_of(row) for row in store.rows("events", with_quote=1, order="newest", **asked)] == quotes[::-1]
+    rows = store.rows("events", with_quote=1, offsets="-21ms,7ms", **asked)
+    for ending, offset in ("_minus_21ms", -21 * MS), ("_7ms", 7 * MS):
+        assert [quote_of(row, ending) for row in rows] == [wanted(symbol, ns + offset) for ns, symbol in keys]
+    for ns, _ in keys[::1000]:
+        assert [quote_of(row) for row in store.rows("latest", type="quote", to=iso(ns), **asked)] == [
+            wanted(symbol, ns) for symbol in symbols]
+    bars = asked | {"length": "1s", "price": "bid", "from_": iso(NOON + 99 * MS)}
+    assert store.rows("bars", **bars) == [bar for s in symbols for bar in store.rows("bars", **bars | {"symbol": s})]
+
+
 def test_doubtful_books_are_told_and_give_empty_quotes(store: Store) -> None:
     levels = {"bids": [{"price": 9, "size": 1}], "asks": [{"price": 11, "size": 2}]}
     store.load([{"timestamp": NOON + n * S, "sequence": sequence, "isSnapshot": n != 1, **levels}
@@ -274,8 +311,8 @@ def test_a_withdrawal_before_the_range_is_told(store: Store) -> None:
 
 # --- quotes -----------------------------------------------------------------------------------------------------------
 
-def quote_of(row: Row) -> tuple[Any, ...]:
-    return tuple(row.get(name) for name in ("bidPrice", "bidSize", "askPrice", "askSize"))
+def quote_of(row: Row, ending: str = "") -> tuple[Any, ...]:
+    return tuple(row.get(name + ending) for name in ("bidPrice", "bidSize", "askPrice", "askSize"))
 
 
 @pytest.fixture(scope="module")
@@ -314,8 +351,7 @@ def test_markouts_take_the_best_levels_at_each_offset(store: Store, model: Model
                                 data=table, timeout=WAIT_S)
     rows = [json.loads(line, parse_float=Decimal) for line in answer.text.splitlines()]
     for ending, offset in ("_minus_1s", -S), ("_5s", 5 * S):
-        assert [tuple(row.get(name + ending) for name in ("bidPrice", "bidSize", "askPrice", "askSize"))
-                for row in rows] == [wanted(ns + offset) for ns in times]
+        assert [quote_of(row, ending) for row in rows] == [wanted(ns + offset) for ns in times]
     for symbol, code in ("M", "only-books"), ("NONE", "unknown-symbols"):
         answer = store.session.post(f"http://{store.http}/events?times-file=body", timeout=WAIT_S,
                                     data=f"symbol,time\n{symbol},{iso(times[0])}\n")

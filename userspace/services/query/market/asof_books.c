@@ -1,6 +1,6 @@
 /*
- * asof_books.c - the join of asof.h with the best levels of books. The replay goes on from one
- * batch to the next, unless a batch begins before the replay's time or follows asof_forget().
+ * asof_books.c - the join of asof.h with the best levels of books. A batch goes on with the replays
+ * that earlier ones have left (docs/design/books.md#the-replay).
  */
 #include "query/market/asof.h"
 
@@ -51,15 +51,12 @@ static int on_snapshot(void *joining, const struct replayed_book *b, const struc
 
     if (symbol < 0 || f.id_bytes != ASOF_OWN_ID_BYTES)
         return 0;
-    int e = book_state_apply(&state, event);
+    const int levels = book_state_apply(&state, event);
+    int e = levels < 0 ? levels : book_take_best(&state, 1, &view, &(bool){ false });
 
-    for (unsigned side = 0; e >= 0 && side < BOOK_SIDES; side++) {
-        e = levels_best(&state.side[side], side == BOOK_BIDS, 1, &view.level[side]);
-        view.levels[side] = e > 0;
-    }
-    e = MIN(e, 0) ?: book_quote_make(&quote, b, &view, state.facts.sequence)
-        ?: convert(a, b, &quote, &converted)
-        ?: asof_own_offer(a, (uint32_t)symbol, converted, a->keeps_events ? &quote.out : NULL);
+    e = e ?: book_quote_make(&quote, b, &view, state.facts.sequence);
+    e = e ?: convert(a, b, &quote, &converted);
+    e = e ?: asof_own_offer(a, (uint32_t)symbol, converted, a->keeps_events ? &quote.out : NULL);
     book_state_fini(&state);
     return e;
 }
@@ -90,34 +87,54 @@ static int join_key(struct asof *a, struct market *m, struct asof_key *key)
     return asof_offer(&a->batch, &key->quote, &converted, a->keeps_events ? &quote.out : NULL);
 }
 
-int asof_books_join(struct asof *a, struct market *m)
+/* By rising time. */
+static struct asof_key *key_at(const struct asof *a, uint32_t i)
 {
-    const bool are_falling = a->key->time_ns > a->key[a->keys - 1].time_ns;
-    const uint64_t first_ns = until_ns(a, &a->key[are_falling ? a->keys - 1 : 0]);
-    uint64_t end_ns = until_ns(a, &a->key[are_falling ? 0 : a->keys - 1]);
-    struct joining j = { .asof = a };
-    int e = 0;
+    return &a->key[a->key->time_ns > a->key[a->keys - 1].time_ns ? a->keys - 1 - i : i];
+}
 
-    asof_own_begin(a);
-    if (a->records > 0) /* their own books have their very time */
-        end_ns = MAX(end_ns, a->record[a->records - 1].time_ns + 1);
-    if (a->to_ns == 0 || first_ns < a->to_ns)
-        e = book_replay_begin(m, first_ns, end_ns);
-    else
-        book_replay_extend(m->replay, end_ns);
+/* Joins the keys from *next on, until another replay can take over. */
+static int join_keys(struct joining *j, struct market *m, uint32_t *next)
+{
+    struct asof *a = j->asof;
+    const uint64_t first_ns = until_ns(a, key_at(a, *next));
+    uint32_t last = *next;
+    uint64_t other_ns;
+    int e = book_replay_seek(m, &a->symbols, first_ns, &other_ns);
+
     if (e != 0)
         return e;
+    while (last + 1 < a->keys && until_ns(a, key_at(a, last + 1)) < other_ns)
+        last++;
+    /* The own books of records have their very time. */
+    const uint64_t end_ns =
+        until_ns(a, key_at(a, last)) + (a->records > 0 && key_at(a, last)->time_ns < UINT64_MAX);
+
+    book_replay_extend(m->replay, end_ns);
+    e = book_replay_advance(m, first_ns);
     m->replay->on_snapshot = on_snapshot;
-    m->replay->arg = &j;
-    for (uint32_t i = 0; e == 0 && i < a->keys; i++) {
-        struct asof_key *key = &a->key[are_falling ? a->keys - 1 - i : i];
+    m->replay->arg = j;
+    for (; e == 0 && *next <= last; ++*next) {
+        struct asof_key *key = key_at(a, *next);
 
         key->quote = key->other = 0;
         e = key->symbol != ASOF_NO_SYMBOL ? join_key(a, m, key) : 0;
     }
     e = e ?: book_replay_advance(m, end_ns);
     m->replay->on_snapshot = NULL;
-    a->to_ns = e == 0 ? end_ns : 0;
+    return e;
+}
+
+int asof_books_join(struct asof *a, struct market *m)
+{
+    struct joining j = { .asof = a };
+    int e = 0;
+
+    asof_own_begin(a);
+    for (uint32_t next = 0; e == 0 && next < a->keys;)
+        e = join_keys(&j, m, &next);
+    if (e != 0)
+        book_replay_free(&m->replay);
     asof_own_end(a);
     for (uint32_t i = 0; i < a->keys; i++)
         a->key[i].quote = a->key[i].own ?: a->key[i].quote;

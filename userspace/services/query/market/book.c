@@ -12,8 +12,7 @@
 /* A state is remembered after so much work, counted in levels. */
 #define WORK_OF_EVENT    16u
 #define WORK_MIN         100000u
-#define WORK_FOR_LEVEL   16u             /* for each level that the state has */
-#define SNAPSHOT_LAG_NS  (60 * NS_PER_S) /* so much later than newer changes it may be stamped */
+#define WORK_FOR_LEVEL   16u /* for each level that the state has */
 #define MOMENT_BYTES_MAX (256u << 20)
 /* No collector keeps more levels within the range, so earlier snapshots are not tried for more. */
 #define KEPT_DEPTH_MAX (EVENT_LEVELS_MAX / 2)
@@ -102,7 +101,7 @@ static int check_state(struct rebuilding *r, const struct book_mark *mark, bool 
     int e = 0;
 
     late.first = mark->last + 1;
-    late.from_ns = f->from_ns - MIN(f->from_ns, SNAPSHOT_LAG_NS);
+    late.from_ns = f->from_ns - MIN(f->from_ns, BOOK_LAG_NS);
     late.to_ns = mark->to_ns;
     if (!is_wrong && mark->last < late.last)
         e = market_read(r->market, &late, true, 1, on_late, &is_wrong);
@@ -188,7 +187,7 @@ static int on_overtaken(void *arg, const struct event_out *event)
 
 static int start_at_snapshot(struct rebuilding *r)
 {
-    const uint64_t from_ns = r->snapshot_ns - MIN(r->snapshot_ns, SNAPSHOT_LAG_NS);
+    const uint64_t from_ns = r->snapshot_ns - MIN(r->snapshot_ns, BOOK_LAG_NS);
     int e = 0;
 
     book_state_fini(&r->state);

@@ -13,7 +13,8 @@
 #include "query/market/book_memo.h"
 #include "query/market/market_private.h"
 
-#define BOOK_SKEW_NS (5 * NS_PER_S) /* between two collectors' stamps of one change, at most */
+#define BOOK_SKEW_NS (5 * NS_PER_S)  /* between two collectors' stamps of one change, at most */
+#define BOOK_LAG_NS  (60 * NS_PER_S) /* a snapshot may be stamped so long after newer changes */
 /* The search for other books goes back beyond the snapshot, but no further than this. */
 #define BOOK_RECENT_EVENTS 200u
 #define BOOK_RECENT_NS     (86400 * NS_PER_S)

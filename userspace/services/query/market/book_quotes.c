@@ -12,7 +12,8 @@
 #define QUOTE(field) sluice_v1_Quote_##field##_tag
 #define EVENT(field) sluice_v1_Event_##field##_tag
 
-#define BRIEF_EVENTS 100000u /* a brief check counts only the newest parts with so many */
+#define LATEST_SYMBOLS 1024u   /* their books are in memory together */
+#define BRIEF_EVENTS   100000u /* a brief check counts only the newest parts with so many */
 
 /* Turns two numbers of 10^-18 into digits at their smallest common scale. */
 static bool to_one_scale(__int128 value[BOOK_SIDES], uint64_t *ret_scale)
@@ -106,20 +107,22 @@ int market_read_book_quotes(struct parts *p, const struct query *q,
 {
     struct market m = { p, q, request, .result = result };
     uint64_t time_ns;
-    int e = book_replay_begin(&m, q->from_ns, q->to_ns) ?: book_replay_peek(&m, &time_ns);
+    int e = book_replay_begin(&m, q->from_ns, q->symbols ?: UINT32_MAX);
 
+    if (e == 0)
+        book_replay_extend(m.replay, q->to_ns);
+    e = e ?: book_replay_peek(&m, &time_ns);
     while (e == 0 && time_ns != UINT64_MAX)
         e = book_replay_step(&m, time_ns, true) ?: give_changes(&m, each, arg)
                                                 ?: book_replay_peek(&m, &time_ns);
-    book_replay_free(m.replay);
+    book_replay_free(&m.replay);
     return e;
 }
 
 /* --- symbols ---------------------------------------------------------------------------------- */
 
-/* Lists the query's symbols that have events of this type. It counts whole minutes, which the
- * indexes can do alone. The list is sorted, and begins empty. */
-static int list_symbols(struct parts *p, struct query q, uint8_t type, struct watch_list *ret)
+int book_list_names(struct parts *p, struct query q, uint8_t type, enum query_group group,
+                    struct watch_list *ret)
 {
     struct query_count *count = NULL;
     struct query_result result;
@@ -131,7 +134,7 @@ static int list_symbols(struct parts *p, struct query q, uint8_t type, struct wa
     q.events_read_max = 0;
     q.from_ns -= q.from_ns % INDEX_MINUTE_NS;
     q.to_ns += MIN(INDEX_MINUTE_NS - 1 - (q.to_ns - 1) % INDEX_MINUTE_NS, UINT64_MAX - q.to_ns);
-    int e = query_counts(p, &q, GROUP_SYMBOL, &count, &n, &result) ?: result.late ? -ETIME : 0;
+    int e = query_counts(p, &q, group, &count, &n, &result) ?: result.late ? -ETIME : 0;
 
     if (e == 0 && !ALLOC_GROW(ret->at, ret->room, n + 1))
         e = -ENOMEM;
@@ -142,11 +145,11 @@ static int list_symbols(struct parts *p, struct query q, uint8_t type, struct wa
     return e;
 }
 
-/* The same, but it takes the symbols that the query names without a look at the log. */
+/* The same for symbols, but it takes those that the query names without a look at the log. */
 static int list_candidates(struct parts *p, const struct query *q, uint8_t type,
                            struct watch_list *ret)
 {
-    int e = q->symbols == 0 ? list_symbols(p, *q, type, ret) : 0;
+    int e = q->symbols == 0 ? book_list_names(p, *q, type, GROUP_SYMBOL, ret) : 0;
 
     for (const struct query_name *s = query_symbols(q); e == 0 && ret->n < q->symbols; s++)
         e = watch_list_add(ret, s->text, strlen(s->text));
@@ -176,14 +179,31 @@ static int add_latest(struct market *m, const char *symbol)
     const struct query *q = m->query;
     struct replayed_book *b;
     struct book_quote quote;
-    int e = book_replay_begin(m, q->to_ns, q->to_ns) ?: book_replay_find(m, symbol, NULL, &b);
+    int e = book_replay_find(m, symbol, NULL, &b);
 
     if (e != 0 || b == NULL || b->last.time_ns < q->from_ns)
         return e;
     e = book_quote_get(m, b, &quote);
     if (e == 0 && q->known_last != 0 && b->state.facts.index_max > q->known_last)
         return -ENOTUNIQ;
+    book_state_fini(&b->state); /* no other view follows */
     return e ?: event_list_add(&m->events, &quote.out);
+}
+
+/* With known_last there is no lead-in, whose earlier events would count for the states. */
+static int begin_latest(struct market *m, struct query_name *symbol, uint32_t n)
+{
+    const struct watch_list group = { .at = symbol, .n = MIN(n, LATEST_SYMBOLS) };
+    const struct query *asked = m->query;
+    struct query q = *asked;
+
+    query_watch(&q, &group);
+    m->query = &q;
+    book_replay_free(&m->replay);
+    const int e = book_replay_begin(m, q.to_ns, q.known_last == 0 ? group.n : 0);
+
+    m->query = asked;
+    return e;
 }
 
 int book_quotes_add_latest(struct market *m)
@@ -194,8 +214,12 @@ int book_quotes_add_latest(struct market *m)
     int e = list_candidates(m->parts, m->query, sluice_v1_EventType_ORDERBOOK, &symbols);
 
     m->events = (struct event_list){ 0 };
-    for (uint32_t i = 0; e == 0 && i < symbols.n; i++)
-        e = add_trades(m, &trades, &next, symbols.at[i].text) ?: add_latest(m, symbols.at[i].text);
+    for (uint32_t i = 0; e == 0 && i < symbols.n; i++) {
+        struct query_name *s = &symbols.at[i];
+
+        e = i % LATEST_SYMBOLS == 0 ? begin_latest(m, s, symbols.n - i) : 0;
+        e = e ?: add_trades(m, &trades, &next, s->text) ?: add_latest(m, s->text);
+    }
     e = e ?: add_trades(m, &trades, &next, NULL);
     event_list_fini(&trades);
     watch_list_fini(&symbols);
@@ -238,7 +262,7 @@ static int drop_symbols(struct parts *p, struct query q, uint8_t type, struct wa
     if (list->n == 0)
         return 0;
     query_watch(&q, list);
-    const int e = list_symbols(p, q, type, &found);
+    const int e = book_list_names(p, q, type, GROUP_SYMBOL, &found);
 
     for (uint32_t i = 0; i < list->n; i++)
         if (found.n == 0 || !watch_list_has(&found, list->at[i].text, strlen(list->at[i].text)))

@@ -23,4 +23,9 @@ int book_quote_make(struct book_quote *ret, const struct replayed_book *b,
 /* The same for the book at the replay's time. */
 int book_quote_get(struct market *m, struct replayed_book *b, struct book_quote *ret);
 
+/* Lists the symbols or the sources of the query's events of this type. It counts whole minutes,
+ * which the indexes can do alone. The list is sorted, and begins empty. */
+int book_list_names(struct parts *p, struct query q, uint8_t type, enum query_group group,
+                    struct watch_list *ret);
+
 #endif

@@ -6,6 +6,8 @@
 
 #include "base/alloc.h"
 #include "base/job/budget.h"
+#include "event/markout.h"
+#include "query/engine/symbols.h"
 #include "query/market/book_private.h"
 #include "store/gaps/list.h"
 
@@ -15,8 +17,15 @@
 #define ANY_SYMBOL    UINT32_MAX
 #define IS_FOUND      1u /* as `uses` of a search */
 
-static void replay_fini(struct book_replay *p)
+#define REBUILD_EVENTS 2048u /* a rebuild takes at least as long as replaying so many events */
+#define LEAD_BOOKS_MIN 5u    /* fewer are rebuilt one by one */
+
+void book_replay_free(struct book_replay **replay)
 {
+    struct book_replay *p = *replay;
+
+    if (p == NULL)
+        return;
     for (uint32_t i = 0; i < p->books; i++) {
         book_state_fini(&p->book[i]->state);
         event_list_fini(&p->book[i]->moment);
@@ -26,34 +35,12 @@ static void replay_fini(struct book_replay *p)
     free(p->book);
     names_fini(&p->symbols);
     names_fini(&p->searched);
+    watch_list_fini(&p->watch);
     event_list_fini(&p->ahead);
     scans_close(p->scans);
-}
-
-void book_replay_free(struct book_replay *p)
-{
-    if (p != NULL)
-        replay_fini(p);
+    book_replay_free(&p->older);
     free(p);
-}
-
-int book_replay_begin(struct market *m, uint64_t from_ns, uint64_t to_ns)
-{
-    const bool is_for_quotes = m->request->book_quotes;
-
-    if (m->replay != NULL)
-        replay_fini(m->replay);
-    else if ((m->replay = malloc(sizeof *m->replay)) == NULL)
-        return -ENOMEM;
-    *m->replay =
-        (struct book_replay){ .depth = is_for_quotes ? 1 : m->request->book_depth ?: DEFAULT_DEPTH,
-                              .is_for_quotes = is_for_quotes,
-                              .from_ns = from_ns,
-                              .to_ns = from_ns,
-                              .until_ns = from_ns,
-                              .began_ns = clock_unix_ns() };
-    book_replay_extend(m->replay, to_ns);
-    return 0;
+    *replay = NULL;
 }
 
 void book_replay_extend(struct book_replay *p, uint64_t to_ns)
@@ -67,7 +54,7 @@ void book_replay_extend(struct book_replay *p, uint64_t to_ns)
     p->to_ns = to_ns;
 }
 
-/* The query for book events before to_ns. A NULL leaves the symbols or sources of m's query. */
+/* The query for book events before to_ns. A NULL leaves the replay's symbols or sources. */
 static struct query query_of(const struct market *m, const char *symbol, const char *source,
                              uint64_t to_ns)
 {
@@ -77,6 +64,8 @@ static struct query query_of(const struct market *m, const char *symbol, const c
     q.to_ns = to_ns;
     q.match = NULL;
     q.hole = NULL; /* a book cannot do without any event */
+    if (m->replay->watch.n > 0)
+        query_watch(&q, &m->replay->watch);
     q.symbols = symbol != NULL ? 1 : q.symbols;
     q.sources = source != NULL ? 1 : q.sources;
     if (symbol != NULL)
@@ -127,6 +116,7 @@ static int book_get(struct market *m, const struct event_out *event, struct book
         if (!ALLOC_GROW(p->book, p->books_room, p->books + 1) || (b = calloc(1, sizeof *b)) == NULL)
             return -ENOMEM;
         name_set(&b->symbol, e->symbol);
+        name_set(&b->source, e->source);
         name_set(&b->venue, e->venue);
         b->is_plain = p->is_whole;
         b->change_sequence = p->is_whole ? 0 : UINT64_MAX;
@@ -149,6 +139,11 @@ static void note_last(struct replayed_book *b, const struct event_out *event,
     b->change_sequence = e->is_snapshot ? 0 : e->sequence;
 }
 
+static bool is_later(const struct event_out *a, const struct event_out *b)
+{
+    return (COMPARE(a->time_ns, b->time_ns) ?: COMPARE(event_place(a), event_place(b))) > 0;
+}
+
 struct search {
     struct market *market;
     uint32_t events; /* that it may still look at */
@@ -167,15 +162,17 @@ static int on_earlier(void *search, const struct event_out *event)
 
     if (b == NULL)
         return result;
-    if (b->last.index == 0)
+    if (is_later(event, &b->last))
         note_last(b, event, &e);
+    if (joins_sources(s->market)) /* the search of another source may miss a later change */
+        b->change_sequence = UINT64_MAX;
     s->newest_ns = s->newest_ns ?: event->time_ns;
     return --s->events == 0;
 }
 
-int book_replay_search(struct market *m)
+int book_replay_search(struct market *m, const char *source)
 {
-    const struct query q = query_of(m, NULL, NULL, m->replay->from_ns);
+    const struct query q = query_of(m, NULL, source, m->replay->from_ns);
 
     return market_read(m, &q, true, 0, on_earlier,
                        &(struct search){ m, .events = BOOK_RECENT_EVENTS });
@@ -216,8 +213,7 @@ static struct replayed_book *last_book(const struct book_replay *p, uint32_t sym
 
     for (struct replayed_book *b = first > 0 ? p->book[first - 1] : NULL; b != NULL; b = b->next)
         if ((source == NULL || strcmp(b->source.text, source) == 0) &&
-            (last == NULL || (COMPARE(b->last.time_ns, last->last.time_ns)
-                                  ?: COMPARE(event_place(&b->last), event_place(&last->last))) > 0))
+            (last == NULL || is_later(&b->last, &last->last)))
             last = b;
     return last;
 }
@@ -233,7 +229,7 @@ int book_replay_find(struct market *m, const char *symbol, const char *source,
     if (number < 0)
         return -ENOMEM;
     *ret = last_book(p, (uint32_t)number, source);
-    if (*ret != NULL && (*ret)->last.time_ns >= p->from_ns)
+    if (p->is_whole || (*ret != NULL && (*ret)->last.time_ns >= p->from_ns))
         return 0;
     /* Many feeds have only trades. Finding that out once saves a search for each symbol. */
     int e = source != NULL ? search_once(m, ANY_SYMBOL, NULL, source, &has_books) : 0;
@@ -300,7 +296,9 @@ static int take_next(struct market *m, struct replayed_book ***changed_end)
     if (b == NULL)
         return result;
     if (b->moment.n == 0) {
-        b->earlier_sequence = b->change_sequence;
+        const uint64_t quiet_ns = event->time_ns - MAX(b->last.time_ns, p->from_ns);
+
+        b->earlier_sequence = quiet_ns > BOOK_LAG_NS ? 0 : b->change_sequence;
         b->has_snapshot = b->is_odd = false;
         b->next_changed = NULL;
         **changed_end = b;
@@ -358,6 +356,146 @@ int book_replay_advance(struct market *m, uint64_t until_ns)
         e = book_replay_step(m, next_ns, false) ?: book_replay_peek(m, &next_ns);
     m->replay->until_ns = until_ns;
     return e;
+}
+
+/* --- beginning -------------------------------------------------------------------------------- */
+
+/* The search for a lead-in: the time before the wanted one that has the books' last snapshots. */
+struct lead {
+    struct market *market;
+    const struct tiers_hole *hole;
+    uint64_t from_ns;
+    uint64_t open;        /* books that have been met, but are not led in */
+    uint64_t idle_events; /* since the last one that has helped */
+};
+
+/* A numbered snapshot needs the event before it too, which may have overtaken it. The search ends
+ * when it has been idle for longer than the rebuilds of the open books would take. */
+static int on_lead(void *lead, const struct event_out *event)
+{
+    struct lead *l = lead;
+    const uint32_t books = l->market->replay->books;
+    struct replayed_book *b = NULL;
+    struct book_event e;
+    const int result = l->hole != NULL ? 1 : book_get(l->market, event, &e, &b);
+
+    if (b == NULL)
+        return result;
+    l->open += l->market->replay->books - books;
+    if (!b->is_led_in && (e.is_snapshot || b->lead_ns != 0)) {
+        b->lead_ns = b->lead_ns ?: event->time_ns;
+        b->is_led_in = e.sequence == 0 || event->time_ns < b->lead_ns;
+        l->open -= b->is_led_in;
+        l->from_ns =
+            MIN(l->from_ns, MAX(event->time_ns, b->lead_ns - MIN(b->lead_ns, BOOK_LAG_NS + 1)));
+        l->idle_events = 0;
+    }
+    return ++l->idle_events > REBUILD_EVENTS * (l->open + 1);
+}
+
+static int add_replay(struct market *m, uint64_t from_ns)
+{
+    const bool is_for_quotes = m->request->book_quotes;
+    struct book_replay *p = malloc(sizeof *p);
+
+    if (p == NULL)
+        return -ENOMEM;
+    *p = (struct book_replay){ .older = m->replay,
+                               .depth = is_for_quotes ? 1 : m->request->book_depth ?: DEFAULT_DEPTH,
+                               .is_for_quotes = is_for_quotes,
+                               .from_ns = from_ns,
+                               .to_ns = from_ns,
+                               .until_ns = from_ns,
+                               .is_read = true,
+                               .began_ns = clock_unix_ns() };
+    m->replay = p;
+    if (!ALLOC_GROW(p->watch.at, p->watch.room, m->query->symbols + 1))
+        return -ENOMEM;
+    p->watch.n = m->query->symbols;
+    memcpy(p->watch.at, query_symbols(m->query), p->watch.n * sizeof *p->watch.at);
+    watch_list_sort(&p->watch);
+    return 0;
+}
+
+int book_replay_begin(struct market *m, uint64_t from_ns, uint32_t books)
+{
+    const struct query_gaps *gaps = &m->query->gaps;
+    struct market back = { m->parts, m->query, m->request, .result = m->result };
+    struct lead l = { &back, .from_ns = from_ns };
+    int e = books >= LEAD_BOOKS_MIN ? add_replay(&back, from_ns) : 0;
+
+    if (e == 0 && back.replay != NULL) {
+        struct query q = query_of(&back, NULL, NULL, from_ns);
+
+        q.hole = &l.hole;
+        e = market_read(&back, &q, true, (uint64_t)REBUILD_EVENTS * books, on_lead, &l);
+    }
+    book_replay_free(&back.replay);
+    if (e != 0 || (e = add_replay(m, l.from_ns)) != 0)
+        return e;
+    /* A rebuild would tell of producers' gaps since the snapshots, too. */
+    if (l.from_ns < from_ns && gaps->count != NULL) {
+        const uint32_t n =
+            gaps->count(gaps->arg, &(struct gaps_question){ l.from_ns, from_ns, .symbol = "" });
+
+        m->result->gaps = MAX(m->result->gaps, n);
+    }
+    book_replay_extend(m->replay, from_ns);
+    return book_replay_advance(m, from_ns);
+}
+
+static bool has_symbols(const struct book_replay *p, const struct names *symbols)
+{
+    for (uint32_t i = 0; p->watch.n > 0 && i < symbols->n; i++)
+        if (!watch_list_has(&p->watch, symbols->at[i].text, symbols->at[i].bytes))
+            return false;
+    return true;
+}
+
+/* Is it cheaper for most books to go on until from_ns than to begin there? A beginning reads the
+ * events since the snapshot twice, or those since a remembered state. */
+static bool is_near(const struct book_replay *p, uint64_t from_ns)
+{
+    int64_t votes = 0;
+
+    for (uint32_t i = 0; i < p->books; i++) {
+        const struct book_facts *f = &p->book[i]->state.facts;
+        const uint64_t back_ns = (p->to_ns - f->from_ns) / (1 + f->changes / (2 * REBUILD_EVENTS));
+
+        if (f->snapshot.index != 0)
+            votes += (from_ns - p->to_ns) / 2 <= back_ns ? 1 : -1;
+    }
+    return votes > 0 || from_ns == p->to_ns;
+}
+
+int book_replay_seek(struct market *m, const struct names *symbols, uint64_t from_ns,
+                     uint64_t *ret_next_ns)
+{
+    struct book_replay **at, **best = NULL;
+    struct offsets offsets = { 0 };
+    int e = markout_read_offsets(&offsets, m->request->offsets);
+    unsigned kept = m->request->newest_first || budget_is_tight() ? 1 : offsets.n + 1;
+
+    for (at = &m->replay; *at != NULL && kept-- > 0;)
+        at = &(*at)->older;
+    book_replay_free(at);
+    *ret_next_ns = UINT64_MAX;
+    for (at = &m->replay; *at != NULL; at = &(*at)->older) {
+        if (!has_symbols(*at, symbols))
+            continue;
+        if ((*at)->to_ns > from_ns)
+            *ret_next_ns = MIN(*ret_next_ns, (*at)->to_ns);
+        else if (best == NULL || (*at)->to_ns > (*best)->to_ns)
+            best = at;
+    }
+    if (e != 0 || best == NULL || !is_near(*best, from_ns))
+        return e ?: book_replay_begin(m, from_ns, symbols->n);
+    struct book_replay *p = *best;
+
+    *best = p->older;
+    p->older = m->replay;
+    m->replay = p;
+    return 0;
 }
 
 /* --- a view ----------------------------------------------------------------------------------- */
@@ -434,8 +572,7 @@ static int rebuild(struct market *m, struct replayed_book *b, bool *ret_is_doubt
     return e;
 }
 
-/* Finds the best levels. *ret_is_short: as of book_state_short_side(). */
-static int take_best(struct book_state *s, uint32_t depth, struct book_out *ret, bool *ret_is_short)
+int book_take_best(struct book_state *s, uint32_t depth, struct book_out *ret, bool *ret_is_short)
 {
     *ret_is_short = false;
     for (unsigned side = 0; side < BOOK_SIDES; side++) {
@@ -460,14 +597,14 @@ int book_replay_view(struct market *m, struct replayed_book *b, struct book_out 
 
     *ret = (struct book_out){ p->until_ns - 1, b->symbol.text, b->source.text, b->venue.text,
                               .is_doubtful = true };
-    int e = take_best(&b->state, p->depth, ret, &is_short);
+    int e = book_take_best(&b->state, p->depth, ret, &is_short);
 
     if (e != 0 || b->stays_doubtful)
         return e;
     if (b->is_plain && is_settled(m, b, is_short))
         ret->is_doubtful = book_facts_are_doubtful(f) || b->gap_begin_ns == f->from_ns;
     else
-        e = rebuild(m, b, &ret->is_doubtful) ?: take_best(&b->state, p->depth, ret, &is_short);
+        e = rebuild(m, b, &ret->is_doubtful) ?: book_take_best(&b->state, p->depth, ret, &is_short);
     b->stays_doubtful = ret->is_doubtful |= is_short;
     return e;
 }

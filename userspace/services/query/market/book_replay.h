@@ -31,11 +31,15 @@ struct replayed_book {
     bool has_stream;           /* of a collector; known once one of the next two is set */
     uint64_t no_gap_ns;        /* no gap concerns the book before this time */
     uint64_t gap_begin_ns;     /* a gap makes the book doubtful while its snapshot has this time */
+    uint64_t lead_ns;          /* of its last snapshot, while the lead-in is searched */
+    bool is_led_in;            /* that search has found all that it needs */
     struct level *shown;       /* for book_replay_differs(): the bids, and then the asks */
     bool was_doubtful;
 };
 
 struct book_replay {
+    struct book_replay *older; /* those that book_replay_seek() has used before this one */
+    struct watch_list watch;   /* its symbols; empty: those of the query */
     uint32_t depth;
     bool is_for_quotes; /* named sources have their own books, and `orders` do not count */
     uint64_t from_ns, to_ns;
@@ -61,11 +65,17 @@ struct book_replay {
     struct scans *scans;
 };
 
-/* Lets m->replay begin anew, for events in [from_ns, to_ns). market_free() ends it. */
-int book_replay_begin(struct market *m, uint64_t from_ns, uint64_t to_ns);
+/* Puts a new replay in front of m->replay, and brings it to from_ns. The caller is going to view
+ * about so many books. market_free() ends the replays. */
+int book_replay_begin(struct market *m, uint64_t from_ns, uint32_t books);
+/* The same, but it prefers an older replay that has these symbols, and ends shortly before from_ns.
+ * *ret_next_ns: where the next one with these symbols ends, or UINT64_MAX. */
+int book_replay_seek(struct market *m, const struct names *symbols, uint64_t from_ns,
+                     uint64_t *ret_next_ns);
 /* Moves the end of a replay that has reached it. */
 void book_replay_extend(struct book_replay *p, uint64_t to_ns);
-void book_replay_free(struct book_replay *p); /* safe on NULL */
+/* Frees the older ones too, and leaves NULL. */
+void book_replay_free(struct book_replay **p);
 
 /* Finds the time of the next event, or UINT64_MAX. */
 int book_replay_peek(struct market *m, uint64_t *ret_ns);
@@ -75,12 +85,14 @@ int book_replay_step(struct market *m, uint64_t time_ns, bool shows);
 /* Applies the events before until_ns, which never goes back. */
 int book_replay_advance(struct market *m, uint64_t until_ns);
 
-/* Adds the books that have one of the last events before from_ns. */
-int book_replay_search(struct market *m);
+/* Adds the books that have one of the source's last events before from_ns. */
+int book_replay_search(struct market *m, const char *source);
 /* Finds the symbol's book that has changed last, or NULL. source: NULL for any. */
 int book_replay_find(struct market *m, const char *symbol, const char *source,
                      struct replayed_book **ret);
 
+/* Lends ret the best levels. *ret_is_short: as of book_state_short_side(). */
+int book_take_best(struct book_state *s, uint32_t depth, struct book_out *ret, bool *ret_is_short);
 /* The result borrows from the book until the replay moves. */
 int book_replay_view(struct market *m, struct replayed_book *b, struct book_out *ret);
 /* Does the view differ from that of the last call? Returns 1, 0 or -ENOMEM. */

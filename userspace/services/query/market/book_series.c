@@ -2,7 +2,7 @@
  * book_series.c - gives the books of a symbol over time: at an interval, or at each change of their
  * best levels.
  */
-#include "query/market/book_replay.h"
+#include "query/market/book_quotes.h"
 
 #include <sys/param.h>
 
@@ -57,13 +57,35 @@ static int give_books(struct market *m, market_book_fn *each, void *arg)
     return e;
 }
 
+/* Finds the books that have events before the range. The indexes know their sources. */
+static int begin(struct market *m)
+{
+    const struct tiers_hole *hole = NULL; /* a source that has only lost packs has no book */
+    struct watch_list sources = { 0 };
+    struct query before = *m->query;
+    int e = book_replay_begin(m, before.from_ns, 1);
+
+    before.to_ns = before.from_ns;
+    before.from_ns = 0;
+    before.hole = &hole;
+    if (e == 0 && before.to_ns > 0)
+        e = book_list_names(m->parts, before, sluice_v1_EventType_ORDERBOOK, GROUP_SOURCE,
+                            &sources);
+    for (uint32_t i = 0; e == 0 && i < sources.n; i++)
+        e = book_replay_search(m, sources.at[i].text);
+    if (e == 0)
+        book_replay_extend(m->replay, m->query->to_ns);
+    watch_list_fini(&sources);
+    m->result->late |= e == -ETIME;
+    return e == -ETIME ? 1 : e;
+}
+
 int book_series_give(struct market *m, market_book_fn *each, void *arg)
 {
     const struct query *q = m->query;
     bool is_first = m->replay == NULL;
     uint64_t time_ns;
-    int e = is_first ? book_replay_begin(m, q->from_ns, q->to_ns) ?: book_replay_search(m)
-                     : give_books(m, each, arg);
+    int e = is_first ? begin(m) : give_books(m, each, arg);
 
     for (unsigned times = 1; e == 0; times++, is_first = false) {
         if ((e = find_time(m, is_first, &time_ns)) != 0 || time_ns >= q->to_ns)

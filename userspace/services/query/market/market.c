@@ -223,8 +223,7 @@ static struct market *begin_call(struct market **market, struct parts *p, const 
     m->query = q;
     m->request = request;
     m->result = ret;
-    /* A join may work with a copy of the market, which has to share the replay. */
-    return request->book_quotes && m->replay == NULL && book_replay_begin(m, 0, 0) < 0 ? NULL : m;
+    return m;
 }
 
 int market_give_books(struct market **market, struct parts *p, const struct query *q,
@@ -264,6 +263,6 @@ void market_free(struct market *m)
     event_list_fini(&m->events);
     with_quote_free(m->with_quote);
     with_times_free(m->with_times);
-    book_replay_free(m->replay);
+    book_replay_free(&m->replay);
     free(m);
 }

@@ -27,6 +27,7 @@ struct horizon {
 struct marking {
     struct markouts *markouts;
     const struct asof *left;
+    const struct query *asked;
     struct market market; /* with `query` */
     struct query query;   /* for the quotes of the symbols in `watch` */
     struct watch_list watch;
@@ -157,7 +158,24 @@ static int watch_symbols(struct marking *g, const struct names *symbols)
     return 0;
 }
 
-/* A piece that goes on needs the quotes of the later symbols, too. */
+/* A piece that goes on needs the quotes of the later symbols, too. A replay of books serves later
+ * pieces if it has their symbols, so only a small piece among many symbols gets its own. */
+static int choose_symbols(struct marking *g, bool goes_on)
+{
+    const sluice_v1_QueryRequest *r = g->market.request;
+    const struct names *own = &g->markouts->asof.symbols, *all = &g->left->symbols;
+
+    if (!r->book_quotes || (own->n <= QUERY_NAMES_MAX && all->n > QUERY_NAMES_MAX))
+        return watch_symbols(g, goes_on ? all : own);
+    if (all->n <= QUERY_NAMES_MAX || r->has_times || g->asked->match != NULL ||
+        !markout_is_of_trades(r))
+        return watch_symbols(g, all);
+    g->query.symbols = g->asked->symbols; /* later batches may have trades of any of them */
+    g->query.watch = g->asked->watch;
+    memcpy(g->query.symbol, g->asked->symbol, sizeof g->query.symbol);
+    return 0;
+}
+
 static int join_piece(struct marking *g, bool goes_on)
 {
     struct asof *a = &g->markouts->asof;
@@ -165,7 +183,7 @@ static int join_piece(struct marking *g, bool goes_on)
 
     if (!g->continues) {
         asof_forget(a);
-        e = watch_symbols(g, goes_on ? &g->left->symbols : &a->symbols);
+        e = choose_symbols(g, goes_on);
     }
     e = e ?: asof_join(a, &g->market) ?: take_markouts(g);
     asof_clear(a);
@@ -303,7 +321,9 @@ int markouts_join(struct markouts *k, const struct asof *left, struct market *m)
     uint32_t *numbers =
         calloc(2 * left->keys + left->symbols.n + left->texts.n + MIN(markouts, PIECE_KEYS_MAX),
                sizeof *numbers);
-    struct marking g = { .markouts = k, .left = left, .market = *m, .query = *m->query };
+    struct marking g = {
+        .markouts = k, .left = left, .asked = m->query, .market = *m, .query = *m->query
+    };
     struct query_result part = { 0 };
     int e;
 
@@ -326,6 +346,7 @@ int markouts_join(struct markouts *k, const struct asof *left, struct market *m)
     if (e == 0 && g.rows > 0)
         e = market_account(m, &part, run_query(m->parts, &g.query, &part, find_pause, &g))
                 ?: merge_offsets(&g) ?: check_sources(&g);
+    m->replay = g.market.replay;
     watch_list_fini(&g.watch);
     free(numbers);
     return e;
