@@ -4,6 +4,7 @@ SLUICE_SQL_SEEDS has other seeds for like_parquet. SLUICE_LEAN names LEAN's Data
 also compares.
 """
 import contextlib
+import gzip
 import io
 import json
 import math
@@ -35,7 +36,6 @@ CASE, INGEST, URL = sys.argv[1:]
 client = sluice.Client(INGEST, URL)
 OPEN_NS, DAY_NS = 1709649000 * 10 ** 9, 86400 * 10 ** 9  # 2024-03-05 9:30 in New York
 warnings.simplefilter("error")
-warnings.simplefilter("ignore", sluice.SymbolWarning)  # conditions name symbols without events on purpose
 
 
 def command(*words: str, code: int = 0, given: str | None = None, **env: str) -> Any:
@@ -211,6 +211,12 @@ def other_tables() -> None:
     assert rows("select side, price from sluice.book('B') where size = 2") == [("ask", 11)]
     with raises(sluice.RequestError, "there is no sluice.send(), but sluice.query()"):
         rows("from sluice.send('x')")
+    assert rows("""with trades as (from sluice.bars($$A$$, '1d', "end" := '2024-03-06')) select volume from trades
+                """) == [(600_000,)]
+    assert rows("with m as (from sluice.markouts(m)) select count(*) from m", tables={"m": mine}) == [(2,)]
+    for call in "markouts(trades)", "markouts((select time, symbol from trades))", "latest(?)", "latest($name)":
+        with raises(sluice.RequestError, "runs before its statement"):
+            rows("with trades as (from main.trades limit 1) from sluice." + call)
     batches = client.sql("select a.price from trades a, range(1000000)").iter_arrow()  # terabytes
     assert len(next(batches)) > 0
     del batches
@@ -227,6 +233,8 @@ def failures() -> None:
     send_trades(50)
     with raises(sluice.RequestError, "prise"):
         rows("select prise from trades")
+    with raises(sluice.RequestError, "the statement is empty"):
+        rows("-- nothing")
     with raises(sluice.RequestError, "start is no option"):
         rows("from trades", start="9:30")
     with raises(sluice.RequestError, "neither a type"):
@@ -280,6 +288,9 @@ def sql_command() -> None:
     assert b"prise" in command("sql", "select prise from trades", code=2).stderr
     for env in {"PYTHONPATH": ""}, {"SLUICE_PYTHON": "./none"}:
         assert b"pip install duckdb pyarrow" in command("sql", "select 1", code=4, **env).stderr
+    pathlib.Path("slow").mkdir()
+    pathlib.Path("slow/sluice.py").write_text("raise KeyboardInterrupt")
+    assert command("sql", "select 1", code=130, PYTHONPATH="slow").stderr == b""
     terminal, its_side = pty.openpty()
     with subprocess.Popen(["sluice", "sql"], stdin=its_side, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as prompt:
         os.write(terminal, b"select oops;\nselect count(*) + 39\nas n from trades;\n\x04")
@@ -312,7 +323,8 @@ def own_frames() -> None:
         assert client.send(same, **options).duplicates == 2
     assert client.send(frame.rename(columns={"qty": "n"}), rename={"n": "qty"}, **options).duplicates == 2
     for change, words in (({"qty": [1, None]}, "execution.qty: the value is missing"), ({"qty": 1.5}, "whole number"),
-                          ({"side": "HOLD"}, "none of SIDE_UNKNOWN, BUY, SELL"), ({"trader": -1}, "from 0 to")):
+                          ({"side": "HOLD"}, "none of SIDE_UNKNOWN, BUY, SELL"), ({"trader": -1}, "from 0 to"),
+                          ({"side": [1, -1]}, "-1 is the number of none of")):
         with raises(sluice.RefusedError, words):
             client.send(frame.assign(**change), **options)
     for column, words in ("qtty", "unknown columns: qtty"), ("execution.x", "no field 'x'"), ("leg", "mean the same"):
@@ -322,10 +334,10 @@ def own_frames() -> None:
 
 
 def own_files() -> None:
-    def send(name: str, data: bytes, code: int = 0, **env: str) -> bytes:
+    def send(name: str, data: bytes, code: int = 0, *more: str, **env: str) -> bytes:
         pathlib.Path(name).write_bytes(data)
         return bytes(command("send", name, "--type", "execution", "--source", name, "--time-zone", "America/New_York",
-                             "--address", INGEST, code=code, **env).stderr)
+                             "--address", INGEST, *more, code=code, **env).stderr)
 
     records = pa.table(FILLS).to_pylist()
     text = pd.DataFrame(FILLS).to_csv(index=False)
@@ -333,7 +345,7 @@ def own_files() -> None:
     files = {"a.csv": text.encode(), "b.csv": ("\ufeff\n" + text + "\n").replace("\n", "\r\n").encode(),
              "c.csv": pd.DataFrame(FILLS).to_csv(index=False, sep=";").encode("utf-16"),
              "d.jsonl": "\n".join(map(json.dumps, records)).encode(), "e.json": json.dumps(records, indent=1).encode(),
-             "f.parquet": parquet.getvalue()}
+             "f.parquet": parquet.getvalue(), "f.csv.gz": gzip.compress(text.encode())}
     for name, data in files.items():
         send(name, data)
         send(name, data)
@@ -341,7 +353,22 @@ def own_files() -> None:
     assert b"line 3: execution.side: 'HOLD'" in send("g.csv", text.replace("SELL", "HOLD").encode(), 4)
     assert b"line 3: it has 3 cells" in send("g.csv", text.partition(",SELL")[0].encode(), 4)
     assert b"only with Python" in send("g.csv", text.encode(), 4, PYTHONPATH="")
+    assert b"--price-unit does not apply" in send("g.csv", text.encode(), 4, "--price-unit", "0.01")
+    assert b"cannot be converted" in send("g.csv", gzip.compress(text.encode())[:-4], 4)
+    assert b"first line" in send("g.csv", b"Report\n\n" + b"time,symbol,qty\n2024-03-05 09:30:00,A,1\n", 1)
+    misnamed = text.replace("qty", "Quantity").encode()
+    assert b"'Quantity' is no field, and execution.qty, execution.rate" in send("g.csv", misnamed, 4)
+    german = b"time;symbol;qty;price;account\n2024-03-05 09:30:00;A;1.400;1.041,5;1.400\n"
+    assert b"'1.5' is no number" in send("g.csv", german.replace(b"1.041,", b"1."), 4, "--decimal-comma")
     assert stored_fills("g.csv") == []
+    send("i.csv", misnamed, 0, "--map", "Quantity=attributes.lots")
+    send("j.csv", b"time,symbol,price,note\n2024-03-05 09:30:00,7203,2.5,x\n")
+    assert rows("select qty, attributes['lots'] from execution where source in ('i.csv', 'j.csv') order by price") == [
+        (0, str(-2 ** 53 - 1)), (0, None), (0, "100")]
+    for name, data, style in (("k.csv", german, "--decimal-comma"), ("l.csv", german, "--thousands=."),
+                              ("m.csv", german.replace(b"1.400;1.041,5", b"1,400;1,041.5"), "--thousands=,")):
+        send(name, data, 0, style)
+        assert rows("select qty, price, account from execution where source = ?", name) == [(1400, 1041.5, "1.400")]
     for path in os.environ["PYTHONPATH"], "":  # a file with bodies is sent as it is
         assert b"Python" not in send("h.csv", b"time,symbol,body\n2024-03-05 09:30:00,A,hex:2007\n", PYTHONPATH=path)
     assert rows("select qty from execution where source = 'h.csv'") == [(7,)]
@@ -384,6 +411,9 @@ def actions() -> None:
     whole = [("OLD", 90, 200), ("OLD", 90, 100), ("OLD", 90, 100), ("NEW", 91, 100), ("NEW", 92, 100)]
     assert closes("NEW") == whole
     assert closes("OLD") == [("TMP", 4, 100), ("OLD", 5, 100), ("OLD", 6, 100)]
+    with raises(sluice.BarWarning, "TMP before 2024-03-07 are left out, because it was renamed: ask for 'OLD'"):
+        closes("TMP")
+    assert closes("TMP", actions_until="2024-03-06") == [("TMP", 4, 100)]
     assert closes("OLD", actions_until="2024-03-05")[:3] == [("OLD", 100, 200), ("OLD", 100, 100), ("OLD", 90, 100)]
     assert client.bars("NEW", "1d", type="bar", adjust="splits").to_pandas().close.tolist() == [100, 100, 90, 91, 92]
     assert client.bars("NEW", "1d", adjust="renames").to_arrow()["close"][0].as_py() == Decimal(200)

@@ -145,6 +145,7 @@ class History:
         self.closes = self.find_closes() if way == "all" else {}
         self.periods: dict[str, list[tuple[int, Period]]] = collections.defaultdict(list)  # by their first days
         self.ended: set[str] = set()
+        self.told: set[str] = set()
         self.go_back()
         self.tickers = None if self.wanted is None else self.wanted - self.ended | {
             ticker for ticker, periods in self.periods.items() if any(p.name in self.wanted for _, p in periods)}
@@ -202,6 +203,7 @@ class History:
         for symbol, day in self.actions:
             by_day[day].append(symbol)
         now: dict[str, Period] = {}
+        taken = set()  # the tickers that a security has taken on this day or later
         for day in sorted(by_day, reverse=True):
             earlier, renamed = {}, {}
             for symbol in by_day[day]:
@@ -213,6 +215,10 @@ class History:
                 if old != symbol or action.get("is_listing"):
                     earlier[symbol] = Period(f"{symbol} before {DAY_0 + timedelta(day)}")
                     self.ended.add(earlier[symbol].name)
+                    taken.add(symbol)
+            for old in (renamed.keys() - taken) & (self.wanted or set()):
+                warnings.warn(f"the rows of {old} before {DAY_0 + timedelta(day)} are left out, because it was "
+                              f"renamed: ask for {renamed[old].name!r}, or give actions_until", BarWarning)
             for ticker, period in (earlier | renamed).items():
                 self.periods[ticker].append((day, now.get(ticker, Period(ticker))))
                 now[ticker] = period
@@ -228,7 +234,8 @@ class History:
         for period in (self.flat[each] for each in np.unique(at[at >= 0])):
             if period.doubt and (self.wanted is None or period.name in self.wanted):
                 raise RequestError(period.doubt)
-            if self.wanted is not None and period.name in self.ended - self.wanted:
+            if self.wanted is not None and period.name in self.ended - self.wanted - self.told:
+                self.told.add(period.name)
                 warnings.warn(f"the rows of {period.name} are left out, because another security then took that "
                               "symbol; if they are its own, store them under the symbol of their time", BarWarning)
         columns = dict(zip(batch.schema.names, batch.columns)) | {"symbol": names}

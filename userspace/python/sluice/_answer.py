@@ -242,7 +242,8 @@ class Answer:
             except (OSError, Overdue, pyarrow.ArrowInvalid) as e:
                 self._cluster.http.leave(self._asked)
                 error = IncompleteError(f"the answer broke off after {rows:,} rows ({e}). The node may have stopped, "
-                                        "or the query has reached its timeout or scan_max")
+                                        "the query has reached its timeout or scan_max, or the program has read "
+                                        "nothing for 30 seconds")
                 error._broke_off = True
                 raise error from None
 

@@ -196,6 +196,8 @@ def scalar(field: Field, value: Any) -> Any:
     if isinstance(value, float) and abs(value) >= 2 ** 53:
         raise ValueError(f"the float {value} has lost digits")
     digits, scale = (int(value), 0) if re.fullmatch("-?[0-9]{1,20}", str(value)) else values.scaled(value)
+    if field.kind == ENUM and digits < 0 and digits not in field.words.values():  # others may be newer than the schema
+        raise ValueError(f"{value!r} is the number of none of {', '.join(field.words)}")
     if scale or digits not in (span := RANGES[field.kind]):
         raise ValueError(f"{value!r} is no whole number" + ("" if scale else f" from {span[0]} to {span[-1]}"))
     return digits

@@ -1,11 +1,14 @@
 """Reads the records of a small CSV or JSON file, and gives `sluice send` those of a user's own type with bodies."""
 import csv
 import functools
+import gzip
 import io
 import itertools
 import json
 import os
+import re
 import sys
+import zlib
 from collections.abc import Iterator
 from decimal import Decimal
 from typing import IO, Any, NamedTuple
@@ -13,6 +16,8 @@ from typing import IO, Any, NamedTuple
 from . import _messages as messages, _values as values
 
 EXIT_UNCHANGED = 5  # cli/load/converted.h
+UNREADABLE = ValueError, OSError, EOFError, zlib.error
+NUMBERS = {*messages.FIXED, *messages.RANGES} - {messages.ENUM}
 
 
 class Records(NamedTuple):
@@ -74,9 +79,9 @@ def csv_records(reader: Any) -> Iterator[tuple[int, dict[str, Any]]]:
 def standard_input() -> Records:
     """Reads it from its beginning. The rows of Parquet are numbered as the records of JSON are."""
     os.lseek(0, 0, os.SEEK_SET)
-    file = open(0, "rb", closefd=False)
+    file: Any = open(0, "rb", closefd=False)
     if os.pread(0, 4, 0) != b"PAR1":
-        return read_records(file)
+        return read_records(gzip.open(file) if os.pread(0, 2, 0) == b"\x1f\x8b" else file)
     from ._parquet import records
     return Records("", enumerate(records(file), 1))
 
@@ -85,31 +90,59 @@ def cell_text(cell: Any) -> str:
     return "" if cell is None else cell if isinstance(cell, str) else values.to_json(cell)
 
 
-def main(schema: str, zone_name: str) -> None:
+def respelled(field: Any, cell: Any, mark: str) -> Any:
+    """A number as Python reads it, if the user has named the decimal mark."""
+    if not (mark and isinstance(cell, str) and field.kind in NUMBERS and field.label < messages.REPEATED):
+        return cell
+    between = "[.' ]" if mark == "," else "[,' ]"
+    if not re.fullmatch(rf"[+-]?([1-9]\d?\d?({between}\d{{3}})+|\d*)([{mark}]\d*)?([eE][+-]?\d+)?", cell):
+        raise ValueError(f"{field.path}: {cell!r} is no number with the decimal mark {mark!r}")
+    return re.sub(between, "", cell).replace(",", ".")
+
+
+def check_unused(message: messages.Field, paths: set[str], others: dict[str, Any], mapped: list[str]) -> None:
+    """A column of numbers with another name than its field would leave that field 0."""
+    absent = [field.path for field in message.children.values() if field.kind in NUMBERS
+              and field.label == messages.PLAIN and not paths & {field.path, message.path}]
+    known = {*messages.SHARED, "date", "type", *map(messages.plain_name, mapped)}
+    for name, cell in others.items() if absent else ():
+        if messages.plain_name(name) not in known and re.fullmatch(r"[+-]?\d[\d.,]*", cell_text(cell)):
+            raise ValueError(f"the column {name!r} is no field, and {', '.join(dict.fromkeys(absent))} would be stored "
+                             f"as 0: rename it in the file, or give --map '{name}=attributes.{name}' or '{name}=-'")
+
+
+def main(schema: str, options: str) -> None:
     """Writes standard input as CSV, with a body in place of the columns that are fields of the schema."""
-    message = messages.read_schema(schema)
+    message, given = messages.read_schema(schema), json.loads(options)
     columns_of = functools.lru_cache(256)(lambda names: messages.columns_of(message, list(names)))
     try:
         separator, rows = standard_input()
         _, first = next(rows)
-    except (ValueError, StopIteration):  # such as a compressed file, which may have bodies
+    except (*UNREADABLE, StopIteration):  # such as a zip archive, which may have bodies
         sys.exit(EXIT_UNCHANGED)
     try:
         if {"body", "bodybase64", "custom"} & set(map(messages.plain_name, first)) or not columns_of(tuple(first))[0]:
             sys.exit(EXIT_UNCHANGED)
-        header = list({name: None for row in itertools.chain([first], () if separator else (row for _, row in rows))
-                       for at, name in enumerate(row) if at not in columns_of(tuple(row))[1]})
-        zone = values.zone_of_rows(zone_name) if zone_name else None
+        if given["has_unit"]:
+            raise ValueError("--price-unit does not apply to the fields of a message")
+        shapes = {tuple(row): None for row in itertools.chain([first], () if separator else (row for _, row in rows))}
+        header = list({name: None for shape in shapes for at, name in enumerate(shape)
+                       if at not in columns_of(shape)[1]})
+        check_unused(message, {path for shape in shapes for path in columns_of(shape)[0]},
+                     {name: cell for name, cell in first.items() if name in header}, given["mapped"])
+        zone = values.zone_of_rows(given["zone"]) if given["zone"] else None
+        field_at = functools.cache(lambda path: message.find(path.partition(".")[2]) or message)
         out = io.TextIOWrapper(sys.stdout.buffer, "utf-8", newline="")
         writer = csv.writer(out, delimiter=separator or ",")
         writer.writerow([*header, "body"])
         for at, row in standard_input().rows:
             cells, (fields, _) = list(row.values()), columns_of(tuple(row))
             try:
-                body = messages.encode(message, {path: cells[place] for path, place in fields.items()}, zone)
+                body = messages.encode(message, {path: respelled(field_at(path), cells[place], given["mark"])
+                                                 for path, place in fields.items()}, zone)
                 writer.writerow([*(cell_text(row.get(name)) for name in header), "hex:" + body.hex()])
             except (ValueError, TypeError) as e:
                 raise ValueError(f"{'line' if separator else 'record'} {at}: {e}") from None
         out.flush()
-    except (ValueError, OSError) as e:
+    except UNREADABLE as e:
         sys.exit(f"sluice send: {e}")

@@ -30,6 +30,8 @@ from ._snapshot import Rows, Snapshot, Table
 RESULT_ROWS = 1 << 17
 OPERATORS = {"equal": "==", "less": "<", "less_equal": "<=", "greater": ">", "greater_equal": ">="}
 PLAIN_CALLS = {*OPERATORS, "not_equal", "and_kleene", "or_kleene", "invert", "is_null", "is_valid", "is_nan"}
+WORD = re.compile(rb'(?s)"\w+"|\$\w*\$|\w+|:=|=>|.?')
+OPENING, CLOSING = (b"(", b"[", b"{"), (b")", b"]", b"}")
 # DuckDB expects one row of a dataset, and would compare each row of a join with every other one.
 JOIN_SETTINGS = "".join(f"set session {name}_join_threshold = 0;" for name in ("asof_loop", "nested_loop", "merge"))
 
@@ -190,13 +192,20 @@ class Session:
         """Replaces each `sluice.bars(...)` and the like by a table with its answer, the last and innermost first."""
         data = text.encode()
         starts = [at for at, _ in duckdb.tokenize(text)] if "sluice" in text.lower() else []
-        words = [re.match(rb"(?s)\w+|:=|=>|.?", data[at:at + 64].lower())[0] for at in starts]  # type: ignore[index]
+        words = [WORD.findall(data[at:at + 64].lower())[0].strip(b'"') for at in starts]
         found = [at for at in range(len(words) - 3) if words[at:at + 2] == [b"sluice", b"."] and words[at + 3] == b"("]
         if not found:
             return text
-        positional, named, begin, depth = [], {}, found[-1] + 4, 0
+        positional, named, begin = [], {}, found[-1] + 4
+        depths = [0, *itertools.accumulate((word in OPENING) - (word in CLOSING) for word in words)]
+        clauses = {words[at] for at in range(begin - 6) if words[at + 1] == b"as"
+                   and words[at + 2] in (b"(", b"materialized") and min(depths[at + 4:begin]) <= depths[at]}
         for at in range(begin, len(words)):
-            if depth == 0 and words[at] in (b",", b")"):
+            is_table = words[at - 1] in (b"from", b"join") or at == begin and words[at + 1:][:1] in ([b","], [b")"])
+            if words[at] in (b"?", b"$") or (is_table and words[at] in clauses):
+                raise RequestError(f"sluice.{words[found[-1] + 2].decode()}() runs before its statement, so it sees "
+                                   "no parameters and no `with` clauses: write a subquery, or give an Answer in tables")
+            if depths[at] == depths[begin] and words[at] in (b",", b")"):
                 if words[begin + 1:at][:1] in ([b":="], [b"=>"]):
                     named[words[begin].decode()] = self.argument(data[starts[begin + 2]:starts[at]].decode())
                 elif begin < at:
@@ -207,7 +216,6 @@ class Session:
                     return self.without_calls(f"{data[:starts[found[-1]]].decode()}{name} "
                                               f"{data[starts[at] + 1:].decode()}")
                 begin = at + 1
-            depth += (words[at] in (b"(", b"[", b"{")) - (words[at] in (b")", b"]", b"}"))
         return text  # DuckDB reports the missing bracket
 
     def argument(self, text: str) -> Any:
@@ -271,7 +279,9 @@ class Statement(Answer):
         session.add_events(named if named and self._connection is None else names)
         for name, given in self._tables.items():
             session.add_own(name, given)
-        return session.connection.execute(session.without_calls(self._text), self._parameters)
+        if (result := session.connection.execute(session.without_calls(self._text), self._parameters)) is None:
+            raise RequestError("the statement is empty")
+        return result
 
     def _batches(self, exact: bool, begins_empty: bool = False) -> Iterator[Any]:
         connection = self._connection or database(os.getpid()).cursor()

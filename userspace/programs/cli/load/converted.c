@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <jansson.h>
 #include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -60,6 +61,22 @@ static bool may_have_bodies(int fd)
     return pread(fd, head, sizeof head - 1, 0) > 0 && strcasestr(head, "body") != NULL;
 }
 
+/* What _records.py needs of the options, as JSON. Returns NULL if a text is not UTF-8. */
+static char *options_json(const struct table_options *o)
+{
+    const char mark[] = { o->decimal_comma ? ',' : o->numbers.mark, '\0' };
+    json_t *mapped = json_array();
+
+    for (unsigned i = 0; i < o->maps; i++)
+        json_array_append_new(mapped, json_stringn(o->map[i].column, o->map[i].column_bytes));
+    json_t *all = json_pack("{ss? ss sb so}", "zone", o->time_zone, "mark", mark, "has_unit",
+                            o->price_decimals != 0, "mapped", mapped);
+    char *text = json_dumps(all, JSON_ENSURE_ASCII);
+
+    json_decref(all);
+    return text;
+}
+
 /* Returns 0 or as converted_open(). */
 static int convert(int fd, int text, const struct own_fields *own, char *error, size_t error_bytes)
 {
@@ -67,7 +84,10 @@ static int convert(int fd, int text, const struct own_fields *own, char *error, 
     int code = EXIT_UNCHANGED;
 
     if (own->schema != NULL) {
-        code = python_run("_records", own->schema, own->time_zone ?: "", fd, text);
+        char *options = options_json(own->table);
+
+        code = options != NULL ? python_run("_records", own->schema, options, fd, text) : -1;
+        free(options);
         (void)lseek(fd, 0, SEEK_SET);
     }
     if (is_parquet && code == EXIT_UNCHANGED)

@@ -12,6 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "import/csv/table_options.h"
+
 /* Is it a regular file that begins as Parquet does? */
 bool parquet_is_file(int fd);
 /* Returns Load.file, or 0 after an error. It is of SHA-256, which Python has, too. */
@@ -20,8 +22,8 @@ uint64_t parquet_digest(int fd);
 uint64_t parquet_name_digest(const char *name);
 
 struct own_fields {
-    const char *schema;    /* the stored form of the rows' type, or NULL */
-    const char *time_zone; /* of times that name none, or NULL */
+    const char *schema; /* the stored form of the rows' type, or NULL */
+    const struct table_options *table;
 };
 
 /* Returns a new descriptor at the beginning of the file's text, -EALREADY if the file is to be read

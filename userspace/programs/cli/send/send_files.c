@@ -334,7 +334,7 @@ static int convert(struct send_events *e, struct stat *ret_original)
     if (!(e->is_parquet || e->own_schema != NULL) || is_stdin(e->path) ||
         fstat(e->fd, ret_original) < 0 || !S_ISREG(ret_original->st_mode))
         return 0;
-    const struct own_fields own = { e->own_schema, e->options->table.time_zone };
+    const struct own_fields own = { e->own_schema, &e->options->table };
     const int text = converted_open(e->fd, &own, e->error, sizeof e->error);
 
     if (text < 0)

@@ -290,10 +290,15 @@ int send_summary(struct send_run *r, int rc)
     missing_ids_print(r, &t);
     utf8_make_plain(t.detail);
     if (t.by_reason[sluice_v1_Reason_BODY_INVALID] > 0)
-        send_error(0,
-                   "bodies do not fit their schema%s%s. This run has not stored them. For events "
-                   "that a cluster has stored, use `sluice replay`, which also copies such bodies",
-                   t.detail[0] != '\0' ? ", for example: " : "", t.detail);
+        send_error(
+            0,
+            "bodies do not fit their schema%s%s. This run has not stored them. For events "
+            "that a cluster has stored, use `sluice replay`, which also copies such bodies%s",
+            t.detail[0] != '\0' ? ", for example: " : "", t.detail,
+            r->events.options->table.type == NULL || r->events.is_converted
+                ? ""
+                : ". Columns become fields only if they are named in the first line of a "
+                  "plain or gzip file");
     if (t.read_otherwise > 0)
         send_error(0,
                    "warning: %" PRIu64 " of the duplicates stay as release 0.3 or other options "
