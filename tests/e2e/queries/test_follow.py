@@ -148,6 +148,7 @@ def test_each_new_gap_gets_a_warning(node: Node, reader: Kind, options: Options)
         for gaps, seq in enumerate((3, 5), 1):
             send(seq)
             r.until(lambda: r.said.count("a feed has a gap") == gaps, "the reader is told of the gap")
+        assert not isinstance(r, Http) or [mark["code"] for mark in r.marks if "warning" in mark] == ["gap"] * 2
     with reader(node, options | {"after": last_position(node, options)}) as r:
         r.hears("a feed has a gap")
 

@@ -227,8 +227,7 @@ def test_described():
     node.set("bars.calendar", "us_equities")  # no calendar lists the venues of its sources
     examples = {"symbols": "SYM1,SYM2", "quote-age-max": "5s",
                 "calendar": "us_equities", "conditions": "cta", "listing-venue": "XNYS", "vwap": "true",
-                "with-stored": "false", "local-midnight": "true", "offsets": "-1s,0", "book-quotes": "false",
-                "every": "1h", "follow": "false",
+                "with-stored": "false", "local-midnight": "true", "offsets": "-1s,0", "follow": "false",
                 "group-by": "source",
                 "fill": "false", "producer": "feed-1", "skip": 1, "reason": "bad_request", "address": "127.0.0.1",
                 "identity": "feed-1", "id": "t-1", "transport": "http",

@@ -229,8 +229,8 @@ def test_a_firms_own_events_get_quotes(store: Store, market: Market) -> None:
     rows = store.csv(*words)
     assert [marks_of(row) for row in rows] == expected
     assert [int(row["execution.qty"]) for row in rows] == list(range(100, 100 + len(fills)))
-    rows = json_lines(store.text(*words, "--json"))
-    assert [marks_of(row) for row in rows] == expected and rows[1]["execution"]["qty"] == 101
+    lines = json_lines(store.text(*words, "--json"))
+    assert [marks_of(row) for row in lines] == expected and lines[1]["execution"]["qty"] == 101
     for columns in "", "&columns=execution.qty,mid,quote_time,bid_price,ask_size":
         rows = arrow_rows(store.get(f"type=execution&offsets={LISTED}&format=arrow{columns}"))
         assert [marks_of(row) for row in rows] == expected

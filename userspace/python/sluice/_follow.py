@@ -4,9 +4,9 @@ import warnings
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from ._answer import Answer, escaped
-from ._errors import (GapWarning, IncompleteError, RequestError, RetentionError, RollbackError, UnavailableError,
-                      WithdrawalError, require)
+from ._answer import BAR_WARNINGS, Answer, escaped
+from ._errors import (BarWarning, GapWarning, IncompleteError, MisfitWarning, RequestError, RetentionError,
+                      RollbackError, StaleWarning, UnavailableError, WithdrawalError, require)
 from ._network import Cluster, Patience
 
 if TYPE_CHECKING:
@@ -14,6 +14,8 @@ if TYPE_CHECKING:
 
 LOSSES: dict[str, type[RollbackError | RetentionError | WithdrawalError]] = {
     "rollback": RollbackError, "retention": RetentionError, "withdrawal": WithdrawalError}
+WARNINGS: dict[str, type[Warning]] = {"gap": GapWarning, "misfits": MisfitWarning, "stale": StaleWarning,
+                                      **dict.fromkeys(BAR_WARNINGS, BarWarning)}
 
 
 class Following(Answer):
@@ -86,4 +88,4 @@ class Following(Answer):
                 error.number = mark["withdrawal"]
             raise error
         if message:
-            warnings.warn(message, GapWarning if message.startswith("events may be missing") else None, stacklevel=2)
+            warnings.warn(message, WARNINGS.get(mark.get("code", "")), stacklevel=2)

@@ -453,19 +453,23 @@ static bool tell_fault(const struct following *f, const struct record_source *lo
     return true;
 }
 
-static const char *warning_text(unsigned warning)
+static void tell_warning(sluice_v1_QueryMark *ret, unsigned warning)
 {
-    static const char *const text[] = {
-        [WARNS_OF_MISFITS] = "events or values may be missing, because some stored bodies do not "
-                             "fit the schema of their type",
-        [WARNS_OF_COPIES] = "a symbol has new trades of several sources, which are not compared "
-                            "for second copies: name the sources that you want",
-        [WARNS_OF_REGION] = "the other region is unreachable, so this node may have missed a "
-                            "failover",
-        [WARNS_OF_GAP] = "events may be missing: a feed has a gap (see sluice gaps)",
+    static const struct bar_warning_text own[] = {
+        [WARNS_OF_MISFITS] = { "misfits", "events or values may be missing, because some stored "
+                                          "bodies do not fit the schema of their type" },
+        [WARNS_OF_COPIES] = { "several-sources",
+                              "a symbol has new trades of several sources, which are not compared "
+                              "for second copies: name the sources that you want" },
+        [WARNS_OF_REGION] = { "stale", "the other region is unreachable, so this node may have "
+                                       "missed a failover" },
+        [WARNS_OF_GAP] = { "gap", "events may be missing: a feed has a gap (see sluice gaps)" },
     };
+    const struct bar_warning_text *text =
+        &(warning < BAR_WARNINGS ? bar_warning_texts : own)[warning];
 
-    return warning < BAR_WARNINGS ? bar_warning_texts[warning].sentence : text[warning];
+    snprintf(ret->code, sizeof ret->code, "%s", text->code);
+    tell(ret, REASON(WARNING), text->sentence);
 }
 
 /* Returns false if there is nothing to say. */
@@ -483,7 +487,7 @@ static bool tell_place(struct following *f, bool has_rows, sluice_v1_QueryMark *
         tell(ret, REASON(WITHDRAWAL), f->recall.notice.message);
     } else if (untold != 0) {
         f->told_warnings |= untold & -untold;
-        tell(ret, REASON(WARNING), warning_text((unsigned)__builtin_ctz(untold)));
+        tell_warning(ret, (unsigned)__builtin_ctz(untold));
     } else if (!has_rows && now_ns < f->mark_ns) {
         return false;
     }

@@ -22,6 +22,7 @@ int http_mark_write(struct export *x, const sluice_v1_QueryMark *mark)
         MEMBER_IF(mark->position[0] != '\0', "position", mark->position),
         MEMBER_IF(ends, "error", export_error(x)[0] != '\0' ? export_error(x) : mark->message),
         MEMBER_IF(!ends && !is_plain, "warning", mark->message),
+        MEMBER_IF(mark->code[0] != '\0', "code", mark->code),
         MEMBER_IF(mark->withdrawal != 0, "withdrawal", mark->withdrawal));
     char *text = json_dumps(o, JSON_COMPACT);
     const int e = text != NULL ? export_mark(x, text) : -ENOMEM;

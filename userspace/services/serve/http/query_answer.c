@@ -434,7 +434,8 @@ static bool begin(struct query_stream *q, struct http_connection *c)
     live_query_check_after(&q->query, &q->source->log);
     add_warning_headers(q, c);
     q->has_told_misfits = q->query.end.has_misfits;
-    http_add_header(c, "X-Accel-Buffering", q->following != NULL ? "no" : "");
+    http_add_header(c, "X-Accel-Buffering",
+                    q->following != NULL && !q->stream.kind->is_endless ? "no" : "");
     http_put_head(c, media_type(q->query.is_get ? FORMAT_JSON : q->output.format),
                   q->query.end.gaps);
     if (q->output.format == FORMAT_JSON)
