@@ -87,7 +87,8 @@ static void warn_of_other_quotes(const sluice_v1_QueryRequest *r)
 static int tell_of_books(const struct query_options *o, const sluice_v1_QueryEnd *end)
 {
     if (o->request.market == sluice_v1_QueryRequest_Market_BOOK_OVER_TIME && end->events == 0)
-        return cli_error(CLI_NEGATIVE, "there is no order book of this symbol in that time");
+        return cli_error(CLI_NEGATIVE, "the symbol has no order book at any of these times, or "
+                                       "the range has no multiple of the interval");
     if (end->doubtful_books == 0)
         return CLI_OK;
     return cli_error(CLI_NEGATIVE,
