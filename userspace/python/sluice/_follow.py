@@ -87,5 +87,5 @@ class Following(Answer):
             if isinstance(error, WithdrawalError):
                 error.number = mark["withdrawal"]
             raise error
-        if message:
-            warnings.warn(message, WARNINGS.get(mark.get("code", "")), stacklevel=2)
+        if message:  # Python shows each text only once, and would hide a second gap
+            warnings.warn(f"{message}; at position {self.position}", WARNINGS.get(mark.get("code", "")), stacklevel=2)
