@@ -24,7 +24,7 @@ static void add(struct rows_columns *list, unsigned at, const char *name)
     assert(list->n < ROWS_COLUMNS_MAX);
     list->at[list->n] = (uint8_t)at;
     list->field[list->n] = NULL;
-    list->markout[list->n] = (struct markout_column){ MARKOUT_NONE };
+    list->markout[list->n] = (struct markout_column){ .value = MARKOUT_NONE };
     list->name[list->n++] = name;
 }
 
