@@ -32,7 +32,7 @@
 /* Each is told once, or once for each gap. They continue the numbers of enum bar_warning. */
 enum { WARNS_OF_MISFITS = BAR_WARNINGS, WARNS_OF_COPIES, WARNS_OF_REGION, WARNS_OF_GAP };
 
-/* What a reader has. A mark gives it as text. */
+/* The rows that a reader has received. Each mark sends this struct to the reader as text. */
 struct place {
     struct ingestion_id at;
     uint64_t log_epoch;
