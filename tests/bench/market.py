@@ -11,7 +11,7 @@
   book_hour_by_replay_ratio          ten levels for each second of an hour of 36,000 such changes, as Arrow, over /book
                                      at the hour's end; neither finds a cached state
   book_busy_hour_by_replay_ratio     the same for an hour of 1,000,000 changes of one level near the top
-  snapshots_*_ten_times_ratio        processor time of quotes from the books of 1,000 symbols, for 1,000,000 events over
+  snapshots_*_ten_times_ratio        CPU time of quotes from the books of 1,000 symbols, for 1,000,000 events over
   updates_*_ten_times_ratio          100,000: join, markouts, latest, and bars of the second half. One snapshot or many
   with_quote_ms_p50                  a symbol's day of 200,000 trades and 2 million quotes, as Arrow
   with_quote_duckdb_by_sluice        DuckDB's ASOF JOIN of the same events in Parquet, by that time

@@ -371,7 +371,7 @@ SECTIONS = [
         ]),
     ]),
     Section("Quotes from books", """
-        A node has the books of 1,000 symbols, and half as many trades. A figure is the processor time of a query for
+        A node has the books of 1,000 symbols, and half as many trades. A figure is the CPU time of a query for
         a million book events over that for 100,000. The updates follow one snapshot of each book.""", [
         Part("book_quotes", "market SLUICE_BENCH_ARGUMENTS='snapshots updates'", [
             Row(f"{feed}_{query}_ten_times_ratio", f"{feed}: {query}", RATIO)
