@@ -358,6 +358,8 @@ def own_files() -> None:
     assert b"first line" in send("g.csv", b"Report\n\n" + b"time,symbol,qty\n2024-03-05 09:30:00,A,1\n", 1)
     misnamed = text.replace("qty", "Quantity").encode()
     assert b"'Quantity' is no field, and execution.qty, execution.rate" in send("g.csv", misnamed, 4)
+    later = b"time,symbol,account,Quantity\n2024-03-05 09:30:00,A,x,\n2024-03-05 09:31:00,A,x,5\n"
+    assert b"'Quantity' is no field" in send("g.csv", later, 4)
     german = b"time;symbol;qty;price;account\n2024-03-05 09:30:00;A;1.400;1.041,5;1.400\n"
     assert b"'1.5' is no number" in send("g.csv", german.replace(b"1.041,", b"1."), 4, "--decimal-comma")
     assert stored_fills("g.csv") == []

@@ -100,15 +100,18 @@ def respelled(field: Any, cell: Any, mark: str) -> Any:
     return re.sub(between, "", cell).replace(",", ".")
 
 
-def check_unused(message: messages.Field, paths: set[str], others: dict[str, Any], mapped: list[str]) -> None:
+def absent_numbers(message: messages.Field, paths: set[str]) -> str:
+    """Lists the fields that would be 0, because no column has them."""
+    return ", ".join(dict.fromkeys(field.path for field in message.children.values() if field.kind in NUMBERS
+                                   and field.label == messages.PLAIN and not paths & {field.path, message.path}))
+
+
+def check_unused(row: dict[str, Any], unused: list[str], absent: str) -> None:
     """A column of numbers with another name than its field would leave that field 0."""
-    absent = [field.path for field in message.children.values() if field.kind in NUMBERS
-              and field.label == messages.PLAIN and not paths & {field.path, message.path}]
-    known = {*messages.SHARED, "date", "type", *map(messages.plain_name, mapped)}
-    for name, cell in others.items() if absent else ():
-        if messages.plain_name(name) not in known and re.fullmatch(r"[+-]?\d[\d.,]*", cell_text(cell)):
-            raise ValueError(f"the column {name!r} is no field, and {', '.join(dict.fromkeys(absent))} would be stored "
-                             f"as 0: rename it in the file, or give --map '{name}=attributes.{name}' or '{name}=-'")
+    for name in unused:
+        if re.fullmatch(r"[+-]?\d[\d.,]*", cell_text(row.get(name))):
+            raise ValueError(f"the column {name!r} is no field, and {absent} would be stored as 0: rename it in the "
+                             f"file, or give --map '{name}=attributes.{name}' or '{name}=-'")
 
 
 def main(schema: str, options: str) -> None:
@@ -128,14 +131,16 @@ def main(schema: str, options: str) -> None:
         shapes = {tuple(row): None for row in itertools.chain([first], () if separator else (row for _, row in rows))}
         header = list({name: None for shape in shapes for at, name in enumerate(shape)
                        if at not in columns_of(shape)[1]})
-        check_unused(message, {path for shape in shapes for path in columns_of(shape)[0]},
-                     {name: cell for name, cell in first.items() if name in header}, given["mapped"])
+        absent = absent_numbers(message, {path for shape in shapes for path in columns_of(shape)[0]})
+        known = {*messages.SHARED, "date", "type", *map(messages.plain_name, given["mapped"])}
+        unused = [name for name in header if absent and messages.plain_name(name) not in known]
         zone = values.zone_of_rows(given["zone"]) if given["zone"] else None
         field_at = functools.cache(lambda path: message.find(path.partition(".")[2]) or message)
         out = io.TextIOWrapper(sys.stdout.buffer, "utf-8", newline="")
         writer = csv.writer(out, delimiter=separator or ",")
         writer.writerow([*header, "body"])
         for at, row in standard_input().rows:
+            check_unused(row, unused, absent)
             cells, (fields, _) = list(row.values()), columns_of(tuple(row))
             try:
                 body = messages.encode(message, {path: respelled(field_at(path), cells[place], given["mark"])
