@@ -186,8 +186,8 @@ static int search_once(struct market *m, uint32_t number, const char *symbol, co
     const struct query *asked = m->query;
     const uint32_t known = p->searched.n;
     char key[sizeof number + INDEX_SOURCE_BYTES];
-    const char *end = mempcpy(mempcpy(key, &number, sizeof number), source ?: "",
-                              strnlen(source ?: "", INDEX_SOURCE_BYTES));
+    const size_t bytes = source == NULL ? 0 : strnlen(source, INDEX_SOURCE_BYTES);
+    const char *end = mempcpy(mempcpy(key, &number, sizeof number), source ?: "", bytes);
     const int64_t at = names_get(&p->searched, source != NULL, key, (size_t)(end - key));
     bool is_asked = source == NULL || asked->sources == 0;
     struct search s = { m, .events = 1 };
