@@ -45,14 +45,15 @@ static const json_t *look_up(const struct scope *s, const char *key, size_t byte
 }
 
 /* A section's tag that stands alone on a line takes the line with it. */
-static const char *after_tag(const char *tag)
+static const char *after_tag(const char *template, const char *tag)
 {
     const char *end = strstr(tag, ">>") + 2;
 
-    return end + (tag[-1] == '\n' && *end == '\n');
+    return end + (tag > template && tag[-1] == '\n' && *end == '\n');
 }
 
-static void fill(FILE *out, const char *at, const char *end, const struct scope *s)
+static void fill(FILE *out, const char *template, const char *at, const char *end,
+                 const struct scope *s)
 {
     for (const char *tag; (tag = memmem(at, (size_t)(end - at), "<<", 2)) != NULL;) {
         const char *key = tag + 2 + (tag[2] == '#'), *closing;
@@ -69,8 +70,9 @@ static void fill(FILE *out, const char *at, const char *end, const struct scope 
         closing = strstr(tag, DEPLOY_PATH("<</%.*s>>", (int)bytes, key));
         assert(closing != NULL && closing < end);
         for (size_t i = 0; i < (json_is_true(value) ? 1 : json_array_size(value)); i++)
-            fill(out, after_tag(tag), closing, &(struct scope){ json_array_get(value, i), s });
-        at = after_tag(closing);
+            fill(out, template, after_tag(template, tag), closing,
+                 &(struct scope){ json_array_get(value, i), s });
+        at = after_tag(template, closing);
     }
     fwrite(at, 1, (size_t)(end - at), out);
 }
@@ -84,7 +86,7 @@ json_t *deploy_fill(const char *template, const json_t *inner, const json_t *out
 
     if (out == NULL)
         return NULL;
-    fill(out, template, strchr(template, '\0'),
+    fill(out, template, template, strchr(template, '\0'),
          &(struct scope){ inner, &(struct scope){ outer, NULL } });
     ret = fclose(out) == 0 ? json_stringn(text, bytes) : NULL;
     free(text);
