@@ -364,6 +364,22 @@ def test_random_histories(seed, piece, monkeypatch):
             expect_rows(node.cli("query", "--format", "csv", *words).stdout.decode(), wanted, words)
 
 
+def test_sequence_numbers_order_ties_across_segments() -> None:
+    """The first and the last number lie in the middle of the log. One busy minute makes the query use the indexes."""
+    numbers = [*range(10, 310), 1, 999, *range(310, 610)]
+    with market("ties", log__pack_padded_after_s=3600) as node:
+        with Stream(node.port, hello=False) as s:
+            s.send(client_frame(1, wire.Hello(protocol=1, history=True).SerializeToString()))
+            s.next()
+            for number in numbers:  # each takes a page of the log
+                tick = Tick(clock(NEW_YORK, DATES[0], 12), "TIE", "a", Fraction(number), sequence=number)
+                wait_until(lambda: s.batch([event_of(tick, number)]).refused == 0, "a trade is stored")
+        wait_until(lambda: len(glob.glob(node.data + "/log/*.idx")) >= 2, "segments have indexes")
+        node.stop()
+        node.start()  # drops the indexes in memory
+        assert [row[2:6] for row in rows_of(get(node, length="1m", symbol="TIE")[1])] == [(1, 999, 1, 999)]
+
+
 def make_quotes(r: random.Random) -> list[Tick]:
     """Bursts of quotes, of which some arrive days late. The symbols differ in how often a side is missing."""
     mixes = {"SIDES": "bbbaaawe", "WHOLE": "w" * 12 + "bae", "APART": "ba", "MONEY": "bbaaw", "ABROAD": "bbaaw"}
