@@ -114,7 +114,8 @@ struct cluster_common {
     _Atomic uint64_t leaderless_ns;
     /* An event with a timestamp above that is never looked up on the disk. */
     _Atomic uint64_t late_before_ns;
-    struct wake *wake; /* the cluster thread's; cluster_start() sets it */
+    _Atomic uint16_t writes; /* the highest version for which cluster_writes() is true */
+    struct wake *wake;       /* the cluster thread's; cluster_start() sets it */
 
     alignas(RING_CACHE_LINE) struct pulse pulse; /* changes in every turn */
 };

@@ -28,7 +28,7 @@
 
 #define BASE_NAME            "base"
 #define BASE_SPARE           "spare"
-#define BASE_STATE_BYTES_MAX (14u * 1024u * 1024u)
+#define BASE_STATE_BYTES_MAX (16u * 1024u * 1024u)
 
 struct log_base {
     struct log_origin at; /* the last removed record */

@@ -55,16 +55,20 @@ static_assert(sizeof(struct block_header) == 64, "stored");
 enum {
     RANGE_FEED = 1,    /* the batches came by multicast */
     RANGE_IF_FEED = 2, /* it counts only if earlier batches of the producer did */
+    /* From peer version 17 on: */
+    RANGE_MORE_SOURCES = 64, /* its list of sources lacks some */
+    RANGE_CLIENT = 128,      /* of a client over TCP: see store/gaps/gaps.h */
 };
 
 /* Batches of one producer with consecutive numbers (EventBatch.seq). When the block is committed,
  * each of their events is in the log, or was refused for good. store/gaps/gaps.h gives
- * ranges their meaning. */
+ * ranges their meaning. From peer version 17 on, the events' sources follow the producer's name,
+ * each with a NUL, for as far as they fit into the first 65 bytes. */
 struct block_range {
     uint64_t first, last;
     uint64_t earliest_ns, latest_ns; /* of their events; 0: they have none with a valid time */
     uint64_t received_ns;            /* Unix time, of the first batch */
-    uint32_t run;                    /* 0, except in a LOG_GAPS */
+    uint32_t run;                    /* 0, except in a LOG_GAPS and with RANGE_CLIENT */
     uint8_t flags;
     char producer[67]; /* with a NUL */
 };

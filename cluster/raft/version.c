@@ -21,6 +21,8 @@ void version_raise(struct cluster *c, uint32_t version)
         version = PEER_VERSION_MAX;
     if (version > atomic_load(&c->writes))
         atomic_store(&c->writes, (uint16_t)version);
+    if (c->config.links > 0)
+        cluster_common(c->config.link)->writes = c->writes;
 }
 
 bool cluster_writes(const struct cluster *c, uint16_t version)

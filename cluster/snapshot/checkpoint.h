@@ -10,7 +10,7 @@
 
 #include "cluster/cluster.h"
 
-#define CHECKPOINT_BYTES_MAX (14u * 1024u * 1024u)
+#define CHECKPOINT_BYTES_MAX (16u * 1024u * 1024u)
 
 /* buf has CHECKPOINT_BYTES_MAX. Returns 0 or -EMSGSIZE. */
 int checkpoint_encode(struct cluster_checkpoint *k, uint8_t *buf, size_t *ret_bytes);

@@ -474,9 +474,13 @@ void gaps_copy(struct cluster_gaps *to, const struct cluster_gaps *from)
     to->n = from->n;
     to->closed_n = from->closed_n;
     to->feeds = from->feeds;
+    to->sources = from->sources;
+    to->spans = from->spans;
     to->is_wide = from->is_wide;
     to->removed_ns = from->removed_ns;
     memcpy(to->feed, from->feed, from->feeds * sizeof from->feed[0]);
+    memcpy(to->source, from->source, from->sources * sizeof from->source[0]);
+    memcpy(to->span, from->span, from->spans * sizeof from->span[0]);
     memcpy(to->run, from->run, from->runs * sizeof from->run[0]);
     memcpy(to->gap, from->gap, from->n * sizeof from->gap[0]);
     memcpy(to->closed, from->closed, from->closed_n * sizeof from->closed[0]);

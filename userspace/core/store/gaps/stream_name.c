@@ -51,6 +51,20 @@ bool stream_name_has_any_source(const char *stream)
     return slash != NULL && stream_name_is_topic(slash + 1) && !stream_name_is_channel(stream);
 }
 
+bool stream_name_read(const char *stream, const char *source, sluice_v1_Span *ret)
+{
+    const size_t n = strlen(source);
+
+    if (strncmp(stream, source, n) != 0 || stream[n] != '/')
+        return false;
+    const char *rest = stream + n + 1, *last = strrchr(rest, '/');
+    const struct channel *c = last != NULL ? channel_of(stream) : NULL;
+
+    ret->type = c != NULL ? c->type : 0;
+    *(char *)mempcpy(ret->symbol, rest, c != NULL ? (size_t)(last - rest) : 0) = '\0';
+    return c != NULL || !stream_name_is_channel(stream);
+}
+
 static bool is_named(const char *name, const char *from, const char *end)
 {
     return strlen(name) == (size_t)(end - from) && memcmp(name, from, strlen(name)) == 0;

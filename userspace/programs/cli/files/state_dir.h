@@ -16,7 +16,7 @@
  * checkpoints, so this saves a query from reading all its records. */
 struct state_note {
     bool none_withdrawn;
-    bool none_tracked; /* no producer, stream or feed */
+    bool none_tracked; /* no producer, stream, feed or span */
     bool none_missing; /* no gap is open or accepted */
     bool no_schemas;
     uint64_t begins; /* the records before this one are pruned; 0: none are */
