@@ -71,16 +71,15 @@ int table_find_holes(const struct table *t, const struct cluster_tiers *tiers, s
 
 bool table_note_cluster(struct table *t, const struct cluster_status *status)
 {
-    bool has_owner;
-
     pthread_mutex_lock(&t->job.thread.lock);
     t->leader = status->leader;
     t->leads = status->leader == status->node;
-    if (t->owner[0] == '\0' && status->commit_index > 0)
+    if (!t->has_owner && status->commit_index > 0) {
         text_hex_put(t->owner, status->cluster_id, sizeof status->cluster_id);
-    has_owner = t->owner[0] != '\0';
+        t->has_owner = true;
+    }
     pthread_mutex_unlock(&t->job.thread.lock);
-    return has_owner;
+    return t->has_owner;
 }
 
 /* Returns whether the node may write now. A node that has got another lease, or lost one, forgets
@@ -436,7 +435,7 @@ static int step(void *arg, struct job *j)
     const bool has_lease = look_at_cluster(t, &moment, &tiers);
     const bool is_trusted = look_at_crashes(t);
     char why[BUCKET_WHY_BYTES];
-    const int fence = t->owner[0] != '\0' ? table_check_fence(t, why) : 1;
+    const int fence = t->has_owner ? table_check_fence(t, why) : 1;
     const bool may_write = is_trusted && fence == 0, writes = has_lease && may_write;
     int e = fence >= 0 ? 0 : t->leads ? fence : check_home(t, why);
 

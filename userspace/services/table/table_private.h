@@ -43,10 +43,13 @@ struct table {
     struct holes holes;
     uint64_t losses, losses_ns, holes_ns; /* the log's count, since when it is so, the next look */
 
+    /* Written with job.thread.lock, by the job and by whoever asks for the status. */
+    char owner[33];         /* never changes once has_owner is set */
+    _Atomic bool has_owner; /* the node belongs to a cluster */
+    _Atomic uint16_t leader;
+    _Atomic bool leads;
+
     /* With job.thread.lock. */
-    char owner[33]; /* "": the node belongs to no cluster yet */
-    uint16_t leader;
-    bool leads;
     struct settings_crashes crashes;
     bool has_mark; /* of a crash that is not among those yet (crash_mark.h) */
     struct writer_figures figures;
