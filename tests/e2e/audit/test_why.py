@@ -75,6 +75,32 @@ def test_stored():
                  "how they came")
 
 
+def test_changed():
+    """a trade's cancel or newest correction is told, and counted in the trade's range, although it came hours later"""
+    then = time.time_ns() - 6 * 3600 * 10**9
+    later = {"symbol": "CHG", "timestamp": then + 5 * 3600 * 10**9}
+    trades = [event("c%d" % i, symbol="CHG", tradeId=str(i), timestamp=then, price=10 + i) for i in range(3)]
+    expect_equal(post([*trades, event("bust", cancels="0", **later), event("fix", corrects="1", **later)]), 200, "all")
+    expect_equal(post(event("fix-2", corrects="1", price="2.5", size=7, **later)), 200, "a second correction")
+    told = [get("/why/web/" + name) for name in ("c0", "c1", "c2", "bust")]
+    expect_equal([(why["verdict"], why.get("change", {}).get("kind")) for why in told],
+                 [("stored", "cancelled"), ("stored", "corrected"), ("stored", None), ("stored", None)], "the changes")
+    expect_equal(told[0]["change"]["by"], told[3]["ingestionId"], "the cancel")
+    text = node.cli("why", "web", "c1").stdout.decode()
+    expect("but it is corrected." in text and "have it as 2.5 x 7" in text, text)
+
+    def changes(query):
+        found = get("/events?symbol=CHG&to=%d&%s" % (then // 10**6 + 1, query))["changes"]
+        return found["cancelled"], found["corrected"], [(t["sent"]["id"], t["by"]["id"]) for t in found["trades"]]
+
+    expect_equal(changes("changes=9"), (1, 1, [("c1", "fix-2"), ("c0", "bust")]), "all")
+    expect_equal(changes("changes=1&count"), (1, 1, [("c1", "fix-2")]), "the newest")
+    expect_equal(changes('changes=9&where={"price":[10,11]}'), (1, 0, [("c0", "bust")]), "by the new price")
+    expect_equal(changes("changes=9&type=quote"), (0, 0, []), "no trades")
+    for query in "changes=0", "changes=201", "changes=1&format=csv", "changes=1&follow=true":
+        get("/events?" + query, status=400)
+
+
 def test_rules_and_subscriptions():
     """attempts, dead letters, the reason for a wait, and the subscriptions that have passed it"""
     with Webhook() as flaky, Webhook() as picky:

@@ -232,7 +232,7 @@ def test_described():
                 "fill": "false", "producer": "feed-1", "skip": 1, "reason": "bad_request", "address": "127.0.0.1",
                 "identity": "feed-1", "id": "t-1", "transport": "http",
                 "from": "2020-01-01T00:00Z", "to": "now", "time-zone": "UTC", "where": '{"symbol": ["SYM1"]}',
-                "as-of": "9999999", "as-sent": "true",
+                "as-of": "9999999", "as-sent": "true", "changes": 5,
                 "type": "trade", "timeout": "10", "scan-max": "1000000", "limit": "3", "source": "feed-1",
                 "symbol": "SYM1", "length": "1h", "count": "", "verbatim": "true",
                 "barrier": "true", "allow-stale": "true", "allow-doubtful": "true", "max-lag-s": 60, "heartbeat-s": 3,
@@ -276,7 +276,7 @@ def test_described():
                 query += "&with-quote=true&columns=price"
             url = target + ("?" + query if query else "")
             for kind in resolve(operation["responses"]["200"])["content"]:
-                if "format=" in query and kind != "application/json":
+                if ("format=" in query or "changes=" in query) and kind != "application/json":
                     continue
                 if "decimals=" in query and "apache" not in kind:
                     continue

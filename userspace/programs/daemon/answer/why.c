@@ -212,8 +212,7 @@ static void tell_withdrawn(struct why *w)
     why_set(w, "withdrawal", json_integer(by->number));
 }
 
-static void tell_stored(struct why *w, const struct withdrawn *list,
-                        const struct admin_asker *asker)
+static void tell_stored(struct why *w, const struct expiry *expiry, const struct admin_asker *asker)
 {
     const struct block_desc *d = &w->block.desc[w->at.slot];
     struct event_names names;
@@ -221,13 +220,16 @@ static void tell_stored(struct why *w, const struct withdrawn *list,
     (void)event_names_find(&names, w->block.payload + d->offset, d->bytes);
     set_names(w, names.source, names.source_bytes, names.id, names.id_bytes);
     w->symbol_hash = d->symbol_hash;
-    w->withdrawal = withdrawn_find_event(list, w->at.index, w->at.index,
+    w->withdrawal = withdrawn_find_event(expiry->withdrawn, w->at.index, w->at.index,
                                          w->block.payload + d->offset, d->bytes);
+    const char *change = w->withdrawal == NULL ? why_changed(w, expiry) : NULL;
+
     if (w->withdrawal != NULL)
         tell_withdrawn(w);
     else
-        conclude(w, "stored", "The event %s of %s is stored at %s.", TEXT(w->all, "id"),
-                 TEXT(w->all, "source"), w->place);
+        conclude(w, "stored", "The event %s of %s is stored at %s%s%s.", TEXT(w->all, "id"),
+                 TEXT(w->all, "source"), w->place, change != NULL ? ", but it is " : "",
+                 change ?: "");
     why_received(w);
     why_durable(w);
     why_rules(w, asker);
@@ -267,7 +269,7 @@ static int tell_place(struct why *w, bool by_id, const struct admin_asker *asker
                 "the log took it at %s, longer ago than retention.days keeps its type",
                 why_time(time, w->record.time_ns));
     } else {
-        tell_stored(w, expiry.withdrawn, asker);
+        tell_stored(w, &expiry, asker);
     }
     return 0;
 }

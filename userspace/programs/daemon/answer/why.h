@@ -61,6 +61,9 @@ void why_received(struct why *w);
 void why_durable(struct why *w);
 void why_kept(struct why *w);
 
+/* why_changed.c: returns "cancelled" or "corrected" if it has told so of a trade, or else NULL. */
+const char *why_changed(struct why *w, const struct expiry *expiry);
+
 /* why_readers.c: the rules and subscriptions that read it. */
 void why_rules(struct why *w, const struct admin_asker *asker);
 void why_subscriptions(struct why *w);

@@ -16,6 +16,7 @@
 #include "cluster/disk/tiers.h"
 #include "event/rows.h"
 #include "pattern/pattern_set.h"
+#include "query/answer/changed.h"
 #include "query/answer/unreplaced.h"
 #include "query/bars/bars.h"
 #include "query/bars/dates.h"
@@ -540,6 +541,8 @@ static int give_and_count(struct asking *a, char error[ANSWER_ERROR_BYTES])
     }
     if (e >= 0 && a->from->counts_withdrawn)
         unreplaced_count(a->from->parts, &asked, a->request, a->result, a->from->periods);
+    if (e >= 0 && a->from->changed != NULL)
+        e = changed_list(a->from->parts, &asked, a->result, a->from->changed);
     return e;
 }
 

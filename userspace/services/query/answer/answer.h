@@ -37,6 +37,7 @@ struct answer_sink {
 
 struct dates;
 struct market;
+struct changed_trades;
 struct overlaps;
 struct standing;
 
@@ -59,6 +60,7 @@ struct answer_from {
     struct scans **scans;               /* the same */
     bool counts_withdrawn;              /* for query_result.withdrawn and has_other_quotes */
     struct unreplaced_periods *periods; /* gets the times of those events; may be NULL */
+    struct changed_trades *changed;     /* gets those of the query; may be NULL */
     const struct watch_list *watch;     /* beside the request; may be NULL */
     const struct buffer *times;         /* the same */
     struct bars **bars;                 /* as bars_wanted.state */

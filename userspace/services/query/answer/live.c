@@ -114,6 +114,7 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
                                 .gaps = q->gaps,
                                 .counts_withdrawn = q->counts_withdrawn && !q->has_begun,
                                 .periods = q->periods,
+                                .changed = q->has_begun ? NULL : q->changed,
                                 .watch = &q->watch,
                                 .times = &q->times,
                                 .bars_setting = q->bars_setting,

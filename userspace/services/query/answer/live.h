@@ -41,6 +41,7 @@ struct live_query {
     struct query_gaps gaps;
     bool counts_withdrawn;              /* the first slice sets end.withdrawn */
     struct unreplaced_periods *periods; /* as of struct answer_from */
+    struct changed_trades *changed;     /* the same, for the first slice */
     struct bars_setting bars_setting;
     struct watch_list watch; /* beside the request; owned */
     struct buffer times;     /* the same */

@@ -14,6 +14,7 @@
 #include "config/quantity.h"
 #include "net/http/http_query.h"
 #include "config/settings/settings_zone.h"
+#include "query/answer/changed.h"
 #include "query/market/times_table.h"
 #include "serve/admin/admin.h"
 #include "serve/query_flags.h"
@@ -46,7 +47,7 @@ struct reading {
     enum http_format format;
     enum event_shape shape;
     enum time_form times;
-    uint32_t timeout_s, lag_s_max, heartbeat_s, decimals;
+    uint32_t timeout_s, lag_s_max, heartbeat_s, decimals, changes;
     bool verbatim, barrier, allows_doubt, has_limit, has_all_others;
     char *error;
     char values[HTTP_HEAD_BYTES_MAX];
@@ -159,6 +160,7 @@ static const struct parameter {
         FLAG_CALL(format, take_stream_format, .takes = "sse or ndjson"), "")
     ROW(SUBSCRIBE, "heartbeat-s", "N",
         FLAG_NUMBER(heartbeat_s, 1, 15, .takes = "a number of seconds, from 1 to 15"), "")
+    ROW(EVENTS, "changes", "N", FLAG_NUMBER(changes, 1, CHANGED_LISTED_MAX), "")
     ROW(BARS, "length", "LENGTH", FLAG_CALL(request, bars_take_length, .takes = BARS_LENGTHS), "")
     ROW(BOOK, "at", "TIME", FLAG_TEXT(at), "")
     ROW(BOOK, "every", "STEP",
@@ -259,6 +261,7 @@ static int put_output(struct reading *r, struct http_output *ret)
     *ret = (struct http_output){
         .read_point = { .barrier = r->barrier, .lag_ms_max = r->lag_s_max * 1000 },
         .heartbeat_s = r->heartbeat_s,
+        .changes = r->changes,
         .format = r->format,
         .shape = r->shape,
         .times = r->times,
@@ -478,6 +481,8 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct watch_list *ret_watch,
         return REFUSE(error, "follow takes the format ndjson or arrow, which have room for marks");
     if (ret->follow && ret_output->shape != EVENT_SHAPE_FLAT)
         return REFUSE(error, "follow takes no shape, because such a row could look like a mark");
+    if (r.changes > 0 && ret_output->format > FORMAT_JSON)
+        return REFUSE(error, "changes takes the format json, and no follow");
     events = ret->what == sluice_v1_QueryRequest_What_EVENTS;
     /* Only events as JSON can say that more follow. All other answers would be cut silently. */
     is_export = (events || route == ROUTE_BARS) && ret_output->format > FORMAT_JSON;

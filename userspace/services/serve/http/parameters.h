@@ -56,6 +56,7 @@ struct http_output {
     sluice_v1_ReadPointRequest read_point;
     uint64_t log_epoch;   /* the suffix of a query's `after`; 0: it has none */
     uint32_t heartbeat_s; /* of /subscribe; 0: not given */
+    uint32_t changes;     /* so many changed trades are listed; 0: they are not counted */
     enum http_format format;
     enum event_shape shape;
     enum time_form times;

@@ -24,6 +24,7 @@
 #include "base/clock.h"
 #include "base/json/json_make.h"
 #include "base/text.h"
+#include "query/answer/changed.h"
 #include "query/answer/following.h"
 #include "query/answer/unknown_symbols.h"
 #include "query/answer/unreplaced.h"
@@ -50,6 +51,7 @@ struct query_stream {
     struct live_query query;
     struct following *following; /* NULL: the query does not follow */
     struct unreplaced_periods periods;
+    struct changed_trades changed;
     struct export *export;
     struct relay relay;
     bool has_slice; /* its last rows are for the server, once the task has ended */
@@ -218,6 +220,8 @@ static void make_slice(struct query_stream *q)
     q->query.gaps = ask->gaps;
     q->query.counts_withdrawn = true;
     q->query.periods = &q->periods;
+    q->changed.limit = q->output.changes;
+    q->query.changed = q->changed.limit > 0 ? &q->changed : NULL;
     q->query.bars_setting = ask->bars_setting;
     if (!q->query.is_get && !q->query.request.log_order)
         parts_watch(ask->parts);
@@ -267,6 +271,7 @@ static void slice_free(struct task *t)
 
     following_close(q->following);
     live_query_fini(&q->query);
+    buffer_fini(&q->changed.json);
     export_close(q->export);
     relay_fini(&q->relay);
     free(q);
@@ -528,6 +533,10 @@ static void finish(struct query_stream *q, struct http_connection *c)
                  hole->first, hole->last, hole->events);
     http_put(c, "]", 1);
     put_periods(&q->periods, c);
+    if (q->changed.json.bytes > 0) {
+        http_put(c, ",\"changes\":", strlen(",\"changes\":"));
+        http_put(c, q->changed.json.at, q->changed.json.bytes);
+    }
     unknown_put_members(&q->query.end, c);
     http_put(c, tail,
              (size_t)snprintf(tail, sizeof tail,
