@@ -116,7 +116,7 @@ const tests = {
     await node.post(exact([trade('c', { corrects: '1', price: 188 }), trade('d', { cancels: '2' }), trade('e', { sequence: 'LONG', extra: { order: ['LONG'] } })]))
     await page.goto(node.url + '/#/events?as-sent=on')
     await sees('[data-name=Type]', /^cancel$/)
-    assert.deepEqual((await texts('[data-name=Type]')).toSorted(), ['cancel', 'correction of 1', 'trade', 'trade', 'trade'])
+    assert.deepEqual((await texts('[data-name=Type]')).toSorted(), ['cancel', 'correction of 1', 'trade', 'trade cancelled', 'trade corrected'])
     await fits('corrections')
     await open('why', { source: 'feed-1', id: 'e' })
     await sees('.facts', 'sequence' + long)

@@ -236,7 +236,7 @@ const tests = {
   async 'an empty result says what was searched, and offers a similar symbol'() {
     await open('events', { symbol: 'aapl ', type: 'trade', from: DATE, 'time-zone': 'UTC' })
     await sees('#events', `There is no event with the symbol "aapl " and the type trade from ${DATE} (UTC).`)
-    await sees('#total', '0 events. Did you mean the symbol "AAPL"?')
+    await sees('#total', '0 events. The log has no events of the symbol "aapl ". Did you mean "AAPL"?')
     await fits('nothing-found')
     await page.locator('#total a').click()
     await sees('#total', '1,720 events')

@@ -9,11 +9,16 @@
 /* clang-format off */
 #define FILES(F) \
     F(index_html, "index.html") \
+    F(address_js, "address.js") \
     F(candles_js, "candles.js") \
+    F(changes_js, "changes.js") \
+    F(depth_js, "depth.js") \
     F(elements_js, "elements.js") \
     F(format_js, "format.js") \
+    F(live_bars_js, "live_bars.js") \
     F(main_js, "main.js") \
     F(metrics_js, "metrics.js") \
+    F(names_js, "names.js") \
     F(periods_js, "periods.js") \
     F(plot_js, "plot.js") \
     F(requests_js, "requests.js") \

@@ -1,7 +1,7 @@
 // answers.d.ts - the members of the node's answers that the page reads, for the type check. openapi.json describes all.
 
 type Child = Node | string | number | false | null | undefined
-type Query = Record<string, string | number | null | undefined>
+type Query = Record<string, string | string[] | number | null | undefined>
 type Decimal = number | string // a text if a number would round it
 type Level = { price: Decimal, size: Decimal }
 
@@ -12,8 +12,11 @@ interface LogEvent {
   price?: Decimal, size?: Decimal, cancels?: string, corrects?: string, bids?: Level[], asks?: Level[]
   bidPrice?: Decimal, askPrice?: Decimal, bidSize?: Decimal, askSize?: Decimal
   open?: Decimal, high?: Decimal, low?: Decimal, close?: Decimal, volume?: Decimal, lengthNs?: number, venue?: string
+  attributes?: Record<string, string>
 }
-interface Bar { time: string, open?: Decimal | null, high?: Decimal | null, low?: Decimal | null, close?: Decimal | null, volume?: Decimal }
+interface Change { kind: string, sent: LogEvent, by: LogEvent }
+interface Changes { cancelled: number, corrected: number, trades: Change[] }
+interface Bar { time: string, open?: Decimal | null, high?: Decimal | null, low?: Decimal | null, close?: Decimal | null, volume?: Decimal, state?: string }
 interface Problem { severity: string, text: string, view: string, subject?: string, command?: string }
 interface Identity { name: string, role: string }
 interface Member {
@@ -50,10 +53,10 @@ interface Gap { producer: string, state: string, run: number, first: number, las
 interface Run { producer: string, run: number, unit?: string, first: string, last: string, began: string, from?: string, to?: string }
 interface Gaps { totals: Record<string, number>, gaps: Gap[], more: boolean, note?: string, from?: string, to?: string }
 interface Withdrawal { number?: number, source?: string, events: number, from: string, to: string }
-interface Remarks { gaps?: number, withdrawn?: number, withdrawals?: Withdrawal[], warnings?: string[] }
+interface Remarks { gaps?: number, withdrawn?: number, withdrawals?: Withdrawal[], warnings?: string[], changes?: Changes }
 interface Feed { name: string, collector: string, state: string, events: number, lost: number, lagMs: number, reconnects: number, spoolBytes: number, error: string, errorTime?: string, failingStreams: number, failure?: string, notice?: string, noticeTime?: string }
 interface AuditEntry { time: string, actor: string, from: string, node: number, action: string, detail: string, result: string, message: string, count: number }
-interface Why { found: boolean, verdict: string, summary: string, ingestionId: string | null, story: { topic: string, text: string }[], rules?: { rule: string }[] }
+interface Why { found: boolean, verdict: string, summary: string, ingestionId: string | null, story: { topic: string, text: string }[], rules?: { rule: string }[], change?: { kind: string, by: string, price?: string, size?: string } }
 interface Archive {
   segmentBytes: number, packBytes: number, cacheBytes: number, encrypts: boolean, daysUntilFull: number | null
   bucket: null | {

@@ -1,8 +1,10 @@
 // candles.js - the chart of one symbol over the whole range of a query. The range decides the length of the bars.
 // It is that of the view's From and To, which a zoom changes.
+import { CHANGES_MAX, changeMarks, countsOf, unmarked } from './changes.js'
 import { bad, button, link, make, note, shape, show } from './elements.js'
-import { between, clock, count, seconds, short, unix, zone } from './format.js'
-import { isDuring, lacksOf, marks, ofGap, ofWithdrawal } from './periods.js'
+import { between, clock, count, iso, seconds, short, unix, zone } from './format.js'
+import { LiveBars } from './live_bars.js'
+import { isDuring, lacksOf, marks, ofGap, ofWithdrawal, withdrawalsNear } from './periods.js'
 import { colour, plot, valueAxis } from './plot.js'
 import { Refusal } from './requests.js'
 
@@ -33,6 +35,9 @@ export const warningsOf = (codes = [], withdrawn = 0) => codes.filter(code => co
 
 const prices = new Intl.NumberFormat('en', { maximumSignificantDigits: 10 })
 
+/** Those that the chart may be made of, the best first. @param {Query} filter */
+const typesOf = ({ type }) => TYPES.filter(([name]) => !type || String(type).replace(/^bar$/, '_bar') === name)
+
 /** The first and the last event, or none. @param {View} view @param {Query} query @returns {Promise<LogEvent[]>} */
 async function ends(view, query) {
   const [last] = await view.events('/events', { ...query, limit: 1, order: 'newest' })
@@ -40,12 +45,12 @@ async function ends(view, query) {
 }
 
 /**
- * The bars of the first type that has events.
+ * The bars of the first type that has events. If the node has made them, `options` has the query.
  * @param {View} view @param {Query} filter @param {(number | undefined)[]} bounds of its range @param {number} room for so many bars
- * @returns {Promise<{ bars: Bar[], length: number, text: string, type: string } & Remarks | undefined>}
+ * @returns {Promise<{ bars: Bar[], length: number, noun: string, text: string, type: string, options?: Query } & Remarks | undefined>}
  */
 async function load(view, filter, bounds, room) {
-  for (const [type, origin] of TYPES.filter(([name]) => !filter.type || String(filter.type).replace(/^bar$/, '_bar') === name)) {
+  for (const [type, origin] of typesOf(filter)) {
     const query = { ...filter, type }, own = await ends(view, query), last = own[1]
     if (!last) continue
     const wanted = LENGTHS[view.query.length ?? '']
@@ -57,10 +62,10 @@ async function load(view, filter, bounds, room) {
     const least = wanted ? Math.max(wanted, span / BARS_MAX) : span / room
     const [name, length] = Object.entries(LENGTHS).find(([, s]) => s >= least && (!unit || s % unit === 0)) ?? ['1w', LENGTHS['1w']]
     const join = async () => {
-      const options = type === 'trade' ? { ...filter, conditions: view.query.conditions } : query
-      const answer = await view.json('/bars', { ...options, length: name, price: type === 'quote' ? 'mid' : '' }), { bars, cut } = answer
+      const options = { ...(type === 'trade' ? { ...filter, conditions: view.query.conditions } : query), length: name, price: type === 'quote' ? 'mid' : '' }
+      const answer = await view.json('/bars', options), { cut } = answer
       const cuts = cut ? ` The range cuts the ${cut === 'from' ? 'first' : cut === 'to' ? 'last' : 'first and the last'} bar's period.` : ''
-      return { ...answer, length, type, text: `${count(bars.length, 'bar')} of ${name}, from ${joins ? 'stored bars and ' : ''}${origin}.` + (length > wanted ? ' Zoom in for shorter ones.' : '') + cuts }
+      return { ...answer, length, type, options, noun: 'bar', text: ` of ${name}, from ${joins ? 'stored bars and ' : ''}${origin}.` + (length > wanted ? ' Zoom in for shorter ones.' : '') + cuts }
     }
     // Stored bars are joined only if the node can do it: they must divide the period, and lie within it.
     if (!stored || stored < least) {
@@ -77,7 +82,27 @@ async function load(view, filter, bounds, room) {
     // Only the node knows which sources and venues add up.
     if (alike.some(e => e.source !== last.source || e.venue !== last.venue)) return join()
     const bars = [...new Map(alike.toReversed().map(e => [e.timestamp, { ...e, time: e.timestamp }])).values()]
-    return { ...remarks, bars, length: stored, type, text: `${count(bars.length, 'stored bar')} of ${seconds(stored)}.` + (all.length === BARS_MAX ? ' The range has older ones, too.' : '') }
+    return { ...remarks, bars, length: stored, type, noun: 'stored bar', text: ` of ${seconds(stored)}.` + (all.length === BARS_MAX ? ' The range has older ones, too.' : '') }
+  }
+}
+
+/**
+ * The bars, and what they lack. A chart falls back to quotes exactly where trades are missing, so it has the marks of all types that
+ * it has tried.
+ * @param {View} view @param {Query} filter @param {number} room for so many bars
+ */
+async function loadAll(view, filter, room) {
+  const { from, to } = await view.bounds(), bounds = [from, to].map(time => (time ? unix(time) : undefined))
+  const found = await load(view, filter, bounds, room), types = typesOf(filter).map(([name]) => name)
+  const tried = { ...filter, type: types.length === 0 ? filter.type : found ? types.slice(0, types.indexOf(found.type) + 1) : types }
+  /** @type {[Remarks, Gaps]} */
+  const [ofTried, listed] = await Promise.all([view.json('/events', { ...tried, 'as-sent': 'true', limit: 1, changes: CHANGES_MAX }),
+    view.json('/gaps', { ...view.range, symbol: filter.symbol, source: filter.source, type: tried.type })])
+  // Only the bars know of withdrawn cancels, and of the stored bars that trades continue.
+  const { withdrawn = 0, withdrawals = [] } = (found?.withdrawn ?? 0) > (ofTried.withdrawn ?? 0) && found ? found : ofTried
+  return {
+    found, bounds, listed, remarks: { gaps: Math.max(found?.gaps ?? 0, ofTried.gaps ?? 0), withdrawn, changes: ofTried.changes },
+    withdrawals: (await withdrawalsNear(view, tried, bounds, withdrawals)).map(ofWithdrawal)
   }
 }
 
@@ -104,14 +129,17 @@ function draw(u, length) {
   ctx.restore()
 }
 
-/** @param {View} view @param {Query} filter with one symbol @param {() => boolean} isPaused */
-export function candles(view, filter, isPaused) {
-  const body = view.card(String(filter.symbol)), said = make('div', { id: 'bars' })
+/** @param {View} view @param {Query} filter with one symbol */
+export function candles(view, filter) {
+  const body = view.card(String(filter.symbol)), said = make('div', { id: 'bars' }), state = make('span', { id: 'live' })
   const place = make('div', { class: 'plot', role: 'group', 'aria-label': 'Prices and volumes. The arrow keys move the crosshair.' })
   const level = make('div', { class: 'level', hidden: true }), marked = shape('svg', { class: 'marks' })
   /** @type {Bar[]} */
   let bars = []
-  let length = 1, isLoaded = false, range = [0, 1]
+  /** @type {Awaited<ReturnType<typeof loadAll>> | undefined} */
+  let loaded
+  let length = 1, range = [0, 1]
+  const live = new LiveBars(view.signal, render)
   /** The nearest time at which a bar begins. Bars follow the zone's days, so it counts from the bar before. @param {number} time */
   function snap(time) {
     const bar = bars.findLast(b => unix(b.time) <= time) ?? bars[0], start = bar ? unix(bar.time) : 0
@@ -119,13 +147,13 @@ export function candles(view, filter, isPaused) {
   }
   /** Puts at least one whole bar into From and To, or else empties them. @param {number[]} [chosen] */
   function zoom(chosen) {
-    if (!chosen) return view.go({ ...view.query, after: '', from: '', to: '' })
+    if (!chosen) return view.go(view.with({ after: '', from: '', to: '' }))
     const [from, to] = chosen.map(snap), middle = snap((chosen[0] + chosen[1] - length) / 2)
-    view.go({ ...view.query, after: '', ...(from < to ? between(from, to) : between(middle, middle + length)) })
+    view.go(view.with({ after: '', ...(from < to ? between(from, to) : between(middle, middle + length)) }))
   }
   /** @param {string} text @param {number} from @param {number} to as parts of the present range */
-  const move = (text, from, to) => button(text, () => { if (isLoaded && range.every(Number.isFinite)) zoom([from, to].map(part => range[0] + part * (range[1] - range[0]))) })
-  body.append(make('div', { class: 'tools' }, said, make('div', { class: 'buttons' }, move('Earlier', -0.5, 0.5), move('Later', 0.5, 1.5),
+  const move = (text, from, to) => button(text, () => { if (loaded && range.every(Number.isFinite)) zoom([from, to].map(part => range[0] + part * (range[1] - range[0]))) })
+  body.append(make('div', { class: 'tools' }, said, make('div', { class: 'buttons' }, state, move('Earlier', -0.5, 0.5), move('Later', 0.5, 1.5),
     move('Zoom in', 0.25, 0.75), move('Zoom out', -0.5, 1.5), button('Whole range', () => zoom()))), place)
   // A bar is drawn in the middle of its period. Without the crosshair, the legend has the last bar.
   const u = plot(place, view.signal, zoom, {
@@ -135,7 +163,7 @@ export function candles(view, filter, isPaused) {
     legend: { markers: { show: false } },
     scales: {
       x: { range: () => [range[0], range[1]] },
-      y: { range: (_, low, high) => { const span = high - low || Math.abs(high) / 100 || 1; return [low - 0.3 * span, high + 0.05 * span] } },
+      y: { range: (_, low, high) => { const span = high - low || Math.abs(high) / 100 || 1; return low === null ? [null, null] : [low - 0.3 * span, high + 0.05 * span] } },
       volume: { range: (_, _low, high) => [0, 5.5 * (high || 1)] }
     },
     axes: [valueAxis(prices.format, { side: 1 })],
@@ -155,28 +183,38 @@ export function candles(view, filter, isPaused) {
     }
   })
   u.over.append(marked, level)
-  view.watch(said, async () => {
-    if (isLoaded && isPaused()) return
-    const { from, to } = await view.bounds(), bounds = [from, to].map(time => (time ? unix(time) : undefined))
-    const found = await load(view, filter, bounds, Math.max(70, body.clientWidth / BAR_PIXELS))
-    /** @type {Gaps | undefined} */
-    const listed = found && await view.json('/gaps', { ...view.range, symbol: filter.symbol, source: filter.source, type: found.type })
-    const withdrawals = found?.withdrawals?.map(ofWithdrawal) ?? []
-    bars = found?.bars ?? []
-    length = found?.length ?? length
+  /** Draws what was loaded last, with the bars that have come since. */
+  function render() {
+    if (!loaded) return
+    const { found, bounds: [first, last], remarks, listed, withdrawals } = loaded, changed = remarks.changes?.trades ?? []
+    const fresh = [...live.bars.values()].filter(b => unix(b.time) + length > (first ?? 0) && unix(b.time) < (last ?? Infinity))
+    bars = [...new Map([...bars, ...fresh].map(b => [b.time, b])).values()].filter(b => b.state !== 'removed').toSorted((a, b) => unix(a.time) - unix(b.time))
     const times = bars.map(b => unix(b.time)), volume = bars.reduce((sum, b) => sum + Number(b.volume ?? 0), 0)
-    range = [bounds[0] ?? Math.min(...times.slice(0, 1), ...withdrawals.map(p => p.from)),
-      bounds[1] ?? Math.max(...times.slice(-1).map(time => time + length), ...withdrawals.map(p => p.to + length))]
-    place.hidden = bars.length === 0
-    isLoaded = true
-    if (!found || bars.length === 0) return [note('This range has no prices.')]
+    const shown = [...times.slice(0, 1), ...times.slice(-1), ...withdrawals.flatMap(p => [p.from, p.to]), ...changed.map(c => unix(c.sent.timestamp))]
+    range = [first ?? Math.min(...shown), last ?? Math.max(...shown) + length]
+    const gaps = listed.gaps.map(ofGap), outside = gaps.filter(gap => !isDuring(gap, range)).length
+    const all = [...marks([...gaps, ...withdrawals], range), ...changeMarks(changed, range)]
+    place.hidden = !(range[0] < range[1]) || bars.length + all.length === 0
+    if (place.hidden) return show(said, note('This range has no prices.'))
     u.setData([times.map(time => time + length / 2), ...PARTS.map(part => bars.map(b => (b[part] == null ? null : Number(b[part]))))])
     u.setLegend({ idx: u.cursor.idx ?? undefined })
-    const gaps = listed?.gaps.map(ofGap) ?? [], outside = gaps.filter(gap => !isDuring(gap, range)).length
-    show(marked, ...marks([...gaps, ...withdrawals], range))
-    return [note(found.text, volume > 0 && ` The volume is ${short(volume)}.`,
-      ...lacksOf({ ...found, gaps: Math.max(0, (found.gaps ?? 0) - outside) }, { ...filter, ...between(range[0], range[1]) }),
+    show(marked, ...all)
+    show(state, live.isLive && make('span', { class: 'badge good', title: 'New and revised bars appear at once' }, 'following'))
+    show(said, note(found && bars.length > 0 ? count(bars.length, found.noun) + found.text : 'This range has no prices.', volume > 0 && ` The volume is ${short(volume)}.`,
+      ...countsOf(remarks.changes), unmarked(remarks.changes),
+      ...lacksOf({ ...remarks, gaps: Math.max(0, remarks.gaps - outside) }, { ...filter, ...between(range[0], range[1]) }),
       outside > 0 && make('span', {}, ' The log has ', link(count(outside, 'gap'), 'gaps', { symbol: filter.symbol, source: filter.source, ...view.range }), ' before or after this chart.'),
-      listed?.more && bad(` Only ${count(listed.gaps.length, 'gap')} are marked: zoom in.`), ...warningsOf(found.warnings, found.withdrawn))]
+      listed.more && bad(` Only ${count(listed.gaps.length, 'gap')} are marked: zoom in.`), ...warningsOf(found?.warnings, remarks.withdrawn)))
+  }
+  view.watch(said, async () => {
+    if (loaded && view.query.paused) return
+    loaded = await loadAll(view, filter, Math.max(70, body.clientWidth / BAR_PIXELS)).catch(error => { live.end(); show(state); throw error })
+    const { found, bounds: [first = 0, last = Infinity] } = loaded
+    bars = found?.bars ?? []
+    length = found?.length ?? 1
+    if (found?.options && bars.length > 0 && last > Date.now() / 1000 && !view.query.paused)
+      live.follow({ ...found.options, to: '', from: '' }, iso(Math.max(first, unix(bars[bars.length - 1].time))))
+    else live.end()
+    render()
   }, 3000, 30)
 }

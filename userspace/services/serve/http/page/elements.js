@@ -40,9 +40,9 @@ function patch(parent, fresh) {
  */
 export const show = (parent, ...children) => patch(parent, nodes(children))
 
-/** Leaves out empty parameters. @param {string} path @param {Query} query */
+/** Leaves out empty parameters, and repeats a list's. @param {string} path @param {Query} query */
 export function url(path, query = {}) {
-  const text = new URLSearchParams(Object.entries(query).flatMap(([key, value]) => (value ? [[key, String(value)]] : []))).toString()
+  const text = new URLSearchParams(Object.entries(query).flatMap(([key, value]) => [value].flat().filter(Boolean).map(one => [key, String(one)]))).toString()
   return text ? `${path}?${text}` : path
 }
 

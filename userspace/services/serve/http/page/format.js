@@ -44,16 +44,29 @@ export let zone = 'UTC'
 const offsetsIn = timeZone => new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' })
 let offsets = offsetsIn(zone)
 
+/**
+ * How a node may spell a zone; none if the browser does not know it. The browser ignores case, and may prefer a name that is
+ * out of use, like Asia/Calcutta. @param {string} name
+ */
+export function spellingsOf(name) {
+  try {
+    const { timeZone } = new Intl.DateTimeFormat('en', { timeZone: name === 'local' ? undefined : name }).resolvedOptions()
+    if (name === 'local' || name.toLowerCase() === timeZone.toLowerCase()) return [timeZone]
+    return [name, name.toLowerCase().replace(/(?<![a-z])[a-z]/g, letter => letter.toUpperCase()), timeZone]
+  } catch {
+    return []
+  }
+}
+
 /** Returns false, and changes nothing, if the browser does not know the zone. @param {string | null | undefined} name */
 export function setZone(name) {
   if (!name) return false
-  const wanted = name === 'local' ? new Intl.DateTimeFormat().resolvedOptions().timeZone : name
   try {
-    offsets = offsetsIn(wanted)
+    offsets = offsetsIn(name)
   } catch {
     return false
   }
-  zone = wanted
+  zone = name
   return true
 }
 

@@ -1,6 +1,7 @@
 // main.js - the frame: the navigation, the header with the worst problem, and the view that the address names.
-import { badge, command, link, make, show, url } from './elements.js'
-import { sentence, setZone, zone } from './format.js'
+import { address, chooseZone } from './address.js'
+import { badge, command, link, loading, make, show, url } from './elements.js'
+import { sentence, zone } from './format.js'
 import { record } from './metrics.js'
 import { Refusal, ask, isForbidden, isSilence, reason, repeat } from './requests.js'
 import { View } from './view.js'
@@ -20,22 +21,22 @@ import { subscriptions } from './views/subscriptions.js'
 import { symbols } from './views/symbols.js'
 import { story } from './views/why.js'
 
-/** @type {{ name: string, title: string, open: (view: View) => void, group?: string, below?: string, subject?: string }[]} */
+/** @type {{ name: string, title: string, open: (view: View) => void, group?: string, below?: string, subject?: string, hasRange?: boolean }[]} */
 const VIEWS = [
   { name: 'overview', title: 'Overview', open: overview },
   { name: 'cluster', title: 'Cluster', open: cluster },
   { name: 'symbols', title: 'Symbols', open: symbols, group: 'Data' },
-  { name: 'events', title: 'Events', open: events },
+  { name: 'events', title: 'Events', open: events, hasRange: true },
   { name: 'why', title: 'Why', open: story },
   { name: 'refusals', title: 'Refusals', open: refusals },
-  { name: 'gaps', title: 'Gaps', open: gaps },
+  { name: 'gaps', title: 'Gaps', open: gaps, hasRange: true },
   { name: 'rules', title: 'Rules and flows', open: rules, group: 'Delivery', subject: 'name' },
   { name: 'execution', title: 'Execution', open: execution, below: 'rules' },
   { name: 'deadletters', title: 'Dead letters', open: deadLetters, subject: 'rule' },
   { name: 'alarms', title: 'Alarms', open: alarms },
   { name: 'subscriptions', title: 'Subscriptions', open: subscriptions, subject: 'name' },
   { name: 'archive', title: 'Archive', open: archive, group: 'Records' },
-  { name: 'audit', title: 'Audit trail', open: audit },
+  { name: 'audit', title: 'Audit trail', open: audit, hasRange: true },
   { name: 'settings', title: 'Settings', open: settings }
 ]
 
@@ -50,6 +51,8 @@ let leftOut = 0
 let current = VIEWS[0]
 /** @type {Record<string, string | undefined>} */
 let query = {}
+/** The last range, which the menu carries to the views that have one. @type {Query} */
+let range = {}
 let leaving = new AbortController()
 let session = new AbortController() // it ends when the node refuses the user
 /** @type {string | undefined} */
@@ -68,10 +71,10 @@ function showProblems() {
   show($('problems'), ...shown.map(p => make('div', { class: 'problem ' + p.severity },
     make('p', {}, badge(p.severity), ' ', isAll && p.view !== current.name ? make('a', { href: cause(p) }, p.text) : p.text),
     p.command && command(p.command))), isAll && leftOut > 0 && make('p', { class: 'note' }, `There are ${leftOut} more problems.`))
-  show($('nav'), ...VIEWS.filter(view => !view.below).flatMap(({ name, title, group }) => {
+  show($('nav'), ...VIEWS.filter(view => !view.below).flatMap(({ name, title, group, hasRange }) => {
     const worst = problems.find(p => p.view === name && p.severity !== 'info')
     return [group && make('span', {}, group), make('a', {
-      href: '#/' + name, class: worst?.severity, title: worst?.text, 'aria-current': name === (current.below ?? current.name) && 'page'
+      href: url('#/' + name, hasRange ? range : {}), class: worst?.severity, title: worst?.text, 'aria-current': name === (current.below ?? current.name) && 'page'
     }, title)]
   }))
 }
@@ -136,38 +139,33 @@ async function checkNode(signal) {
     ` node ${info.node}${also(info.node_name, 'node1')}, region ${info.region}${also(info.region_name, 'local')}, `, make('span', { class: 'role' }, role))
 }
 
-/** Takes the zone of the address, or else the last such zone of this tab, the cluster's, or UTC. */
-function chooseZone() {
-  const asked = query['time-zone']
-  if (setZone(asked)) return sessionStorage.setItem('zone', zone)
-  if (!setZone(sessionStorage.getItem('zone')) && !setZone(clusterZone)) setZone('UTC')
-  if (asked) $('view').append(make('p', { class: 'error card' }, `The browser knows no zone "${asked}". Times are in ${zone}.`))
-}
-
 /** @param {AbortSignal} signal */
 async function checkZone(signal) {
   /** @type {Settings} */
   const answer = await (await ask('/settings', signal)).json(), last = clusterZone
-  clusterZone = answer.settings.find(setting => setting.key === 'time.zone')?.value || undefined
+  clusterZone = answer.settings.find(setting => setting.key === 'time.zone')?.value || 'UTC'
   if (clusterZone !== last && clusterZone !== zone && !sessionStorage.getItem('zone')) openView()
 }
 
-function openView() {
+async function openView() {
   if (session.signal.aborted) return
-  const [, name, search] = /^#?\/?([^?]*)\??(.*)$/.exec(location.hash) ?? []
+  const opened = address(), { name } = opened
   const last = current, focused = $('view').contains(document.activeElement) ? document.activeElement : null
   current = named(name) ?? VIEWS[0]
-  query = Object.fromEntries(new URLSearchParams(search))
+  query = opened.query
   leaving.abort()
-  leaving = new AbortController()
+  const { signal } = leaving = new AbortController()
   document.title = current.title + ' – Sluice'
   show($('title'), current.title)
-  showProblems()
   $('login').hidden = true
-  $('view').replaceChildren()
-  chooseZone()
+  $('view').replaceChildren(loading())
+  const fault = await chooseZone(opened, clusterZone, signal)
+  if (signal.aborted) return
+  if (current.hasRange) range = query.from || query.to ? { from: query.from, to: query.to, 'time-zone': zone } : {}
+  showProblems()
+  $('view').replaceChildren(...(fault ? [make('p', { class: 'error card' }, fault)] : []))
   if (name && !named(name)) $('view').append(make('p', { class: 'error card' }, `There is no view "${name}". This is the overview.`))
-  current.open(new View(current.name, query, $('view'), leaving.signal))
+  current.open(new View({ ...opened, name: current.name }, $('view'), signal))
   if (current !== last) scrollTo(0, 0)
   if (!focused) return
   // The view is new, so the focus goes to the twin of the control that had it.

@@ -1,6 +1,7 @@
 // periods.js - where the record is incomplete: gaps and withdrawals, as sentences and as marks on an axis of time.
 import { bad, link, make, shape, url } from './elements.js'
-import { between, count, moment, seconds, unix } from './format.js'
+import { between, count, iso, moment, seconds, unix } from './format.js'
+import { Refusal } from './requests.js'
 
 /** The kind is a class of the style sheet, and the query finds the period in the view of gaps. */
 /** @typedef {{ kind: string, label: string, from: number, to: number, text: string, query?: Query }} Period */
@@ -8,6 +9,8 @@ import { between, count, moment, seconds, unix } from './format.js'
 /** The kinds of periods, the worst first. */
 export const KINDS = ['open', 'permanent', 'accepted', 'withdrawn', 'removed', 'filled', 'dismissed']
 const LABEL_ROOM = 9 // in hundredths of the axis
+const WIDTH_MIN = 0.05 // of a moment, which would be invisible
+const NEARBY_S = 86400
 
 /** @param {Gap} g */
 export const stateOf = g => (g.permanent ? 'permanent' : g.state === 'recovered' ? 'filled' : g.state)
@@ -30,6 +33,20 @@ export const ofWithdrawal = w => ({
   text: `Withdrawn and not replaced: ${count(w.events, 'event')} from ${moment(w.from)} to ${moment(w.to)}`
 })
 
+/**
+ * An answer has only the part of a withdrawal from its first to its last event in the range. Its mark would shrink with each zoom,
+ * and vanish between two events. So this takes the periods from a wider range, as far as that can be read.
+ * @param {import('./view.js').View} view @param {Query} filter @param {(number | undefined)[]} bounds @param {Withdrawal[]} inside
+ */
+export async function withdrawalsNear(view, { symbol, source, type }, [first, last], inside) {
+  const wider = { from: first && first > NEARBY_S ? iso(first - NEARBY_S) : '', to: last && iso(last + NEARBY_S) }
+  /** @type {Remarks} */
+  const { withdrawals = [] } = !first && !last ? {} : await view.json('/events', { symbol, source, type, ...wider, limit: 1, timeout: 5, 'as-sent': 'true', 'allow-stale': 'true' })
+    .catch(error => { if (error instanceof Refusal) return {}; throw error })
+  const near = withdrawals.filter(w => w.number && isDuring(ofWithdrawal(w), [first ?? 0, last ?? Infinity]))
+  return [...near, ...inside.filter(w => !near.some(other => other.number === w.number))]
+}
+
 /** What an answer lacks, with a link to it. @param {{ gaps?: number, withdrawn?: number }} answer @param {Query} filter of its query */
 export function lacksOf({ gaps, withdrawn }, { symbol, source, from, to, 'time-zone': zone }) {
   /** @param {string} text */
@@ -41,7 +58,7 @@ export function lacksOf({ gaps, withdrawn }, { symbol, source, from, to, 'time-z
 /** Where a period lies in a range, in hundredths. @param {{ from: number, to: number }} period @param {number[]} range */
 export function place({ from, to }, [first, last]) {
   const [left, right] = [from, to].map(time => 100 * Math.min(1, Math.max(0, (time - first) / (last - first))))
-  return { left, box: { x: left + '%', width: right - left + '%', height: '100%' } }
+  return { left, box: { x: left + '%', width: Math.max(WIDTH_MIN, right - left) + '%', height: '100%' } }
 }
 
 /** @param {Period} period @param {number[]} range */

@@ -1,6 +1,6 @@
 // view.js - what a view gets: its parameters, a place for its cards, and requests that end when it is left.
-import { loading, make, show, url } from './elements.js'
-import { stamp, unix, zone } from './format.js'
+import { bad, loading, make, show, url } from './elements.js'
+import { sentence, stamp, unix, zone } from './format.js'
 import { Refusal, ask, parse, reason, repeat } from './requests.js'
 
 const QUERY_MS = 70000 // the node ends a query after a minute
@@ -9,14 +9,20 @@ const QUERY_MS = 70000 // the node ends a query after a minute
 
 /** @type {Field} */
 const ZONE = { name: 'time-zone', label: 'Zone', hint: "the cluster's" }
+/** The form turns the names between its commas into repeated parameters. @type {Field} */
+export const SOURCES = { name: 'source', label: 'Source', hint: 'feed-1, feed-2' }
 /** The fields of a range. The node reads their times, so they take what the commands take. @type {Field[]} */
 export const RANGE = [{ name: 'from', label: 'From', hint: 'yesterday', kind: 'time' }, { name: 'to', label: 'To', hint: '1h ago', kind: 'time' }, ZONE]
 
 export class View {
-  /** @param {string} name @param {Record<string, string | undefined>} query @param {Element} root @param {AbortSignal} signal */
-  constructor(name, query, root, signal) {
+  /** Those of the form's fields, by their names. @type {Map<string, string>} */
+  labels = new Map()
+
+  /** @param {ReturnType<typeof import('./address.js').address>} address @param {Element} root @param {AbortSignal} signal */
+  constructor({ name, query, sources }, root, signal) {
     this.name = name
     this.query = query
+    this.sources = sources.length > 0 ? sources : undefined
     this.root = root
     this.signal = signal
   }
@@ -27,21 +33,37 @@ export class View {
   }
 
   /** Asks the node which moments the range means now. @returns {Promise<{ from?: string, to?: string }>} in RFC 3339 */
-  async bounds() {
-    const { from, to } = this.query.from || this.query.to ? await this.json('/gaps', { ...this.range, limit: '0' }) : this.range
+  async bounds(range = this.range) {
+    const { from, to } = range.from || range.to ? await this.json('/gaps', { ...range, limit: '0' }) : range
     return { from, to }
+  }
+
+  /** The view's parameters, with some others. @param {Query} others @returns {Query} */
+  with(others) {
+    return { ...this.query, source: this.sources, ...others }
   }
 
   /** Opens this view with other parameters. @param {Query} query */
   go(query) {
     const hash = url('#/' + this.name, query)
-    if (hash === location.hash) dispatchEvent(new Event('hashchange'))
-    else location.hash = hash
+    if (hash !== location.hash) return void (location.hash = hash)
+    history.replaceState(null, '') // like a new step, it has no zone yet
+    dispatchEvent(new Event('hashchange'))
+  }
+
+  /** Replaces the options and parameters in a node's sentence by the form's fields. Commands and quoted values stay. @param {string} text */
+  inFormsWords(text) {
+    return text.replace(/`[^`]*`|(?<!\w)'[^']*'|--([a-z-]+)|^[a-z-]+(?=: | takes | has at most | is not UTF)|\b(time-zone|allow-stale)\b/g, (words, option) => {
+      const label = this.labels.get(option ?? words)
+      return label ? `"${label}"` : words
+    })
   }
 
   /** @param {string} path */
-  ask(path) {
-    return ask(path, AbortSignal.any([this.signal, AbortSignal.timeout(QUERY_MS)]))
+  ask(path, signal = AbortSignal.any([this.signal, AbortSignal.timeout(QUERY_MS)])) {
+    return ask(path, signal).catch(error => {
+      throw error instanceof Refusal ? new Refusal(error.status, this.inFormsWords(error.message)) : error
+    })
   }
 
   /** @param {string} path @param {Query} [query] */
@@ -50,7 +72,7 @@ export class View {
     const { lost } = answer
     if (lost) throw new Refusal(200, `The records ${lost.firstIndex} to ${lost.lastIndex} are lost.`)
     if (answer.unconfirmed) throw new Refusal(200, 'This node has restarted, and no leader has confirmed its log yet.')
-    if (answer.complete === false && !answer.warnings?.includes('stale')) throw new Refusal(200, 'The query took too long. Ask for a shorter range.')
+    if (answer.complete === false && !['stale', 'doubtful-book'].some(code => answer.warnings?.includes(code))) throw new Refusal(200, 'The query took too long. Ask for a shorter range.')
     return answer
   }
 
@@ -87,28 +109,42 @@ export class View {
 
   /** Replaces the unchanged clock times among a form's values by their moments, which another zone does not move. @param {Record<string, string>} values */
   async pinTimes(values) {
-    const bounds = await this.bounds().catch(() => ({ from: undefined, to: undefined })) // the view shows what is wrong
-    for (const name of /** @type {const} */ (['from', 'to']))
-      if (/\d:\d\d/.test(values[name]) && values[name] === shownTime(this.query[name] ?? '')) values[name] = bounds[name] ?? values[name]
+    for (const name of /** @type {const} */ (['from', 'to'])) {
+      if (!/\d:\d\d/.test(values[name]) || values[name] !== shownTime(this.query[name] ?? '')) continue
+      try {
+        values[name] = (await this.bounds({ ...this.range, [name === 'to' ? 'from' : 'to']: undefined }))[name] ?? values[name]
+      } catch (error) {
+        if (!(error instanceof Refusal && error.status === 400)) throw error // a text that is no time has no moment to keep
+      }
+    }
   }
 
   /** A form whose values are the view's parameters. @param {Field[]} fields @param {string} action */
   form(fields, action = 'Find') {
-    const form = make('form', {}, ...fields.map(field => control(field, field === ZONE ? zone : this.query[field.name] ?? '')), make('button', { class: 'primary' }, action))
+    const first = Object.fromEntries(fields.map(field =>
+      [field.name, (field === ZONE ? zone : field === SOURCES ? this.sources?.join(', ') : this.query[field.name]) ?? '']))
+    const form = make('form', {}, ...fields.map(field => control(field, first[field.name])), make('button', { class: 'primary' }, action))
+    const fault = make('p', { class: 'fault', role: 'alert' })
+    for (const { name, label } of fields) this.labels.set(name, label)
     form.addEventListener('submit', async event => {
       event.preventDefault()
-      const values = Object.fromEntries([...new FormData(form)].map(([key, value]) => [key, String(value)]))
-      if (ZONE.name in values && values[ZONE.name] !== zone) await this.pinTimes(values)
+      // A name that came by a link is exact, even with blanks or commas.
+      const values = Object.fromEntries([...new FormData(form)].map(([key, value]) => [key, value === first[key] ? value : String(value).trim()]))
+      try {
+        if (ZONE.name in values && values[ZONE.name] !== zone) await this.pinTimes(values)
+      } catch (error) {
+        return show(fault, bad('The zone stays, because the range would move. ' + sentence(reason(error))))
+      }
       if (this.signal.aborted) return
       if (values[ZONE.name] === '') sessionStorage.removeItem('zone')
       // An address with times names their zone, so that it shows the same to everybody.
       if (values[ZONE.name] === zone && !values.from && !values.to) delete values[ZONE.name]
-      this.go(values)
+      this.go(fields.includes(SOURCES) ? { ...values, source: values.source === first.source ? this.sources : values.source.split(/\s*,\s*/) } : values)
     })
     form.addEventListener('change', ({ target }) => {
       if (target instanceof Element && target.matches('select, [type=checkbox]')) form.requestSubmit()
     })
-    this.card('').append(form)
+    this.card('').append(form, fault)
     return form
   }
 }

@@ -1,17 +1,23 @@
 // events.js - finds events, draws the chart of a symbol, and downloads what was found.
 import { LENGTHS, candles, warningsOf } from '../candles.js'
+import { amended, badgeOf, countsOf, unmarked, withChanges } from '../changes.js'
+import { depth } from '../depth.js'
 import { bad, button, link, loading, make, mono, note, show, table, url, why } from '../elements.js'
 import { bytes, count, kindOf, moment, number, sentence, zone, zoned } from '../format.js'
 import { follow, past, perSecond } from '../metrics.js'
+import { similar } from '../names.js'
 import { lacksOf } from '../periods.js'
-import { Refusal, ask, parse, reason } from '../requests.js'
-import { RANGE } from '../view.js'
+import { Refusal, parse, reason } from '../requests.js'
+import { RANGE, SOURCES } from '../view.js'
 
 const ROWS = 50
 const BUSY_PER_S = 5000
 const STALE_S = 15
 const PAUSE_MS = 1500
 const ASIDE_TIMEOUT_S = 10 // of the queries that the table does not need
+const OLDER_TIMEOUT_S = 2
+
+/** @typedef {LogEvent & { change?: Change }} Row */
 
 /** Is the node far behind its cluster? An unknown lag is NaN, and counts as stale. */
 const isStale = () => !((past.at(-1)?.sum('cluster_lag_seconds') ?? 0) < STALE_S)
@@ -20,10 +26,10 @@ const isRegionSilent = () => (past.at(-1)?.sum('region_unreachable_seconds') ?? 
 
 /** @param {Decimal} [bid] @param {Decimal} [offer] */
 const sides = (bid, offer) => (bid === undefined && offer === undefined ? '' : `${bid ?? '–'} / ${offer ?? '–'}`)
-/** @param {LogEvent} e */
-const price = e => e.price ?? e.close ?? (e.cancels && `cancels ${e.cancels}`) ?? sides(e.bidPrice ?? e.bids?.[0]?.price, e.askPrice ?? e.asks?.[0]?.price)
-/** @param {LogEvent} e */
-const size = e => e.size ?? e.volume ?? sides(e.bidSize ?? e.bids?.[0]?.size, e.askSize ?? e.asks?.[0]?.size)
+/** @param {Row} e */
+const price = e => (e.change && amended(e.change, 'price')) ?? e.price ?? e.close ?? (e.cancels && `cancels ${e.cancels}`) ?? sides(e.bidPrice ?? e.bids?.[0]?.price, e.askPrice ?? e.asks?.[0]?.price)
+/** @param {Row} e */
+const size = e => (e.change && amended(e.change, 'size')) ?? e.size ?? e.volume ?? sides(e.bidSize ?? e.bids?.[0]?.size, e.askSize ?? e.asks?.[0]?.size)
 
 /** False for a list and for a long number. @param {unknown} value @returns {value is object} */
 const isObject = value => value != null && Object.getPrototypeOf(value) === Object.prototype
@@ -54,14 +60,14 @@ async function sample(view) {
   return text.split('\n', ROWS + 1).slice(0, -1).map(parse).filter(e => !e.error).toReversed()
 }
 
-/** A link could not send the token. An answer that breaks off is not saved. @param {Query} filter @param {AbortSignal} signal */
-function downloads(filter, signal) {
+/** A link could not send the token. An answer that breaks off is not saved. @param {import('../view.js').View} view @param {Query} filter */
+function downloads(view, filter) {
   const said = make('span', { class: 'note', role: 'status' }, 'Download all')
   /** @param {string} format */
   async function save(format) {
     show(said, 'Downloading …')
     try {
-      const answer = await ask(url('/events', { ...filter, format }), signal), blob = await answer.blob(), href = URL.createObjectURL(blob)
+      const answer = await view.ask(url('/events', { ...filter, format }), view.signal), blob = await answer.blob(), href = URL.createObjectURL(blob)
       make('a', { href, download: `${filter.symbol ?? 'events'}.${format}` }).click()
       setTimeout(() => URL.revokeObjectURL(href), 60000)
       show(said, 'Saved ' + bytes(blob.size), ...lacksOf({ gaps: Number(answer.headers.get('Sluice-Gaps')) }, filter), ...warningsOf(answer.headers.get('Sluice-Warnings')?.split(', ')))
@@ -76,7 +82,7 @@ function downloads(filter, signal) {
 function search(view) {
   const form = view.form([
     { name: 'symbol', label: 'Symbol', hint: 'AAPL' }, { name: 'type', label: 'Type', choices: ['all', 'trade', 'quote', 'orderbook', 'bar'] },
-    { name: 'source', label: 'Source' }, ...RANGE,
+    SOURCES, ...RANGE,
     { name: 'length', label: 'Bars', choices: ['auto', ...Object.keys(LENGTHS)] },
     { name: 'conditions', label: 'Sale conditions', choices: ['default', 'none', 'cta', 'utp'] },
     { name: 'where', label: 'Pattern', hint: '{"price": [{"numeric": [">", 100]}]}', kind: 'long' }, { name: 'paused', label: 'Pause', kind: 'check' },
@@ -90,44 +96,28 @@ function search(view) {
 
 /** What an empty result was searched for. @param {Query} filter */
 function nothing({ symbol, type, source, from, to, where }) {
-  const names = [symbol && `the symbol "${symbol}"`, type && `the type ${type}`, source && `the source "${source}"`, where && `the pattern ${where}`].filter(Boolean)
+  const names = [symbol && `the symbol "${symbol}"`, type && `the type ${type}`, source && `the source "${[source].flat().join('" or "')}"`, where && `the pattern ${where}`].filter(Boolean)
   const times = [from && ` from ${from}`, to && ` before ${to}`].filter(Boolean).join(' and')
   return `There is no event${names.length > 0 ? ' with ' + new Intl.ListFormat('en').format(names.map(String)) : ''}${times && zoned(times)}.`
 }
 
 /**
- * Links to the symbols or sources of the range that differ from the wanted one only in case or blanks.
- * @param {import('../view.js').View} view @param {Query} filter
- */
-async function similar(view, filter) {
-  /** @param {unknown} name */
-  const plain = name => String(name).replace(/\s/g, '').toLowerCase()
-  const links = []
-  for (const key of ['symbol', 'source'].filter(name => filter[name])) {
-    const { counts } = await view.json('/events', { ...view.range, 'allow-stale': filter['allow-stale'], 'group-by': key, 'as-sent': 'true', timeout: ASIDE_TIMEOUT_S })
-    for (const { [key]: name } of counts)
-      if (name && name !== filter[key] && plain(name) === plain(filter[key])) links.push(link(`the ${key} "${name}"`, 'events', { ...view.query, [key]: name }))
-  }
-  return links.flatMap(offer => [' Did you mean ', offer, '?'])
-}
-
-/**
  * Keeps the number of events current. Counting may read much more than a page does, so the table neither waits for it nor fails with it.
- * If the number of withdrawn events changes, the chart and the table follow at once.
+ * If the number of withdrawn or changed events changes, the chart and the table follow at once.
  * @param {import('../view.js').View} view @param {Element} total @param {Query} filter @param {() => boolean} isSampled
  */
 function watchTotal(view, total, filter, isSampled) {
-  /** @type {{ withdrawn?: number } | undefined} */
-  let last
+  let last = ''
   total.append('Counting …')
   view.watch(total, async () => {
     if (last && view.query.paused) return
     if (isSampled()) return []
     try {
-      const { counts: [{ events: n }], withdrawn } = await view.json('/events', { ...filter, count: 'true', timeout: ASIDE_TIMEOUT_S })
-      if (last && withdrawn !== last.withdrawn) view.root.querySelectorAll('#bars, #found').forEach(part => part.dispatchEvent(new Event('outdated')))
-      last = { withdrawn }
-      return [make('b', {}, count(n, 'event') + '.'), withdrawn && bad(` ${number(withdrawn)} withdrawn.`), ...(n === 0 ? await similar(view, filter) : [])]
+      const { counts: [{ events: n }], withdrawn, changes } = await view.json('/events', { ...filter, count: 'true', changes: 1, timeout: ASIDE_TIMEOUT_S })
+      const now = [withdrawn, changes.cancelled, changes.corrected].join()
+      if (last && now !== last) view.root.querySelectorAll('#bars, #found').forEach(part => part.dispatchEvent(new Event('outdated')))
+      last = now
+      return [make('b', {}, count(n, 'event') + '.'), withdrawn && bad(` ${number(withdrawn)} withdrawn.`), ...countsOf(changes), ...(n === 0 || view.sources?.[1] ? await similar(view, filter) : [])]
     } catch (error) {
       if (!(error instanceof Refusal)) throw error
       return [`The events are not counted. ${sentence(reason(error))}`]
@@ -149,6 +139,17 @@ async function newest(view, query) {
   }
 }
 
+/**
+ * The position of the next page, unless that is known to be empty. A full page has one, even if it has the last event.
+ * @param {import('../view.js').View} view @param {Query} filter @param {{ next?: string, nextEpoch?: number, refusal?: string }} page
+ */
+async function older(view, filter, { next, nextEpoch, refusal }) {
+  const after = next && nextEpoch ? `${next}@${nextEpoch}` : next
+  const page = after && await view.json('/events', { ...filter, ...(refusal && { 'as-sent': 'true' }), order: 'newest', after, limit: 1, timeout: OLDER_TIMEOUT_S })
+    .catch(error => { if (!(error instanceof Refusal)) throw error })
+  return page?.events?.length === 0 ? undefined : after
+}
+
 /** The second metrics say whether the node is busy. @param {AbortSignal} signal */
 const knowsLoad = signal => new Promise(resolve => { follow(signal, () => past.length > 1 && resolve(0)); setTimeout(resolve, 3000) })
 
@@ -156,14 +157,15 @@ const knowsLoad = signal => new Promise(resolve => { follow(signal, () => past.l
 export async function events(view) {
   const { query } = view
   /** @type {Query} */
-  const filter = Object.fromEntries(['symbol', 'type', 'source', 'from', 'to', 'where', 'allow-stale'].filter(key => query[key]).map(key => [key, query[key]]))
+  const filter = Object.fromEntries(['symbol', 'type', 'source', 'from', 'to', 'where', 'allow-stale'].filter(key => query[key]).map(key => [key, view.with({})[key]]))
   const isAll = Object.keys(filter).length === 0 && !query.after
   filter['time-zone'] = zone
   search(view)
-  if (filter.symbol) candles(view, { ...filter }, () => Boolean(query.paused))
+  if (filter.symbol) candles(view, { ...filter })
+  if (filter.symbol) depth(view, filter)
   if (query['as-sent']) filter['as-sent'] = 'true' // bars always apply cancels
   const said = make('div', { id: 'found' }), total = make('p', { id: 'total' }), body = make('div', { id: 'events' })
-  view.card('').append(make('div', { class: 'tools' }, make('div', { class: 'tools' }, total, said), downloads(filter, view.signal)), body)
+  view.card('').append(make('div', { class: 'tools' }, make('div', { class: 'tools' }, total, said), downloads(view, filter)), body)
   const isSampled = () => isAll && (perSecond('log_events') ?? 0) > BUSY_PER_S
   let isLoaded = false
   // This wait costs the node nothing, so it is no part of a turn, whose duration would lengthen the pause after it.
@@ -175,17 +177,22 @@ export async function events(view) {
     const sampled = isSampled() ? await sample(view) : []
     /** @type {{ events: LogEvent[], next?: string, nextEpoch?: number, warning?: string, refusal?: string } & Remarks} */
     const found = sampled.length > 0 ? { events: sampled } : await newest(view, { ...filter, limit: ROWS, order: 'newest', after: query.after })
+    const after = await older(view, filter, found)
+    /** @type {Awaited<ReturnType<typeof withChanges>> & { fault?: string }} */
+    const { rows, changes, fault } = sampled.length > 0 ? { rows: sampled } : await withChanges(view, { ...filter, timeout: ASIDE_TIMEOUT_S }, found.events, Boolean(after))
+      .catch(error => { if (error instanceof Refusal) return { rows: found.events, fault: error.message }; throw error })
     if (!isLoaded) watchTotal(view, total, filter, isSampled)
     isLoaded = true
     /** @type {[string, typeof ownFields, string][]} */
     const fields = found.events.some(ownFields) ? [['Fields', ownFields, 'text']] : []
-    show(body, table(found.events, isAll ? 'The log has no events yet.' : nothing(filter), [
-      [zoned('Time'), e => moment(e.timestamp), 'whole'], ['Type', kindOf], ['Symbol', e => e.symbol && link(e.symbol, 'events', { ...query, symbol: e.symbol, after: '' })],
+    show(body, table(rows, isAll ? 'The log has no events yet.' : nothing(filter), [
+      [zoned('Time'), e => moment(e.timestamp), 'whole'], ['Type', e => make('span', {}, kindOf(e), e.change && ' ', e.change && badgeOf(e.change))], ['Symbol', e => e.symbol && link(e.symbol, 'events', view.with({ symbol: e.symbol, after: '' }))],
       ['Price', price, 'number'], ['Size', size, 'number'], ...fields, ['Source', e => e.source], ['Id', e => mono(e.id)], ['Risk', e => e.risk, 'number'],
       ['Why', e => why(e.ingestionId), 'number']]),
-    make('div', { class: 'buttons' }, query.after && link('Newest', 'events', { ...query, after: '' }), found.next && link('Older', 'events', { ...query, after: found.nextEpoch ? `${found.next}@${found.nextEpoch}` : found.next })))
+    make('div', { class: 'buttons' }, query.after && link('Newest', 'events', view.with({ after: '' })), after && link('Older', 'events', view.with({ after }))))
     return [note(found.events.length > 0 && (sampled.length > 0 ? 'These are a sample of the newest.' : 'The newest come first.'),
       found.events.length > 0 && !filter.symbol && ' Choose a symbol for a chart.', ...lacksOf(found, filter),
+      unmarked(changes), fault && bad(` Cancelled and corrected trades are not marked. ${sentence(fault)}`),
       found.refusal && bad(` These rows are as they were sent. ${sentence(found.refusal)}`),
       isStale() && bad(' This node is behind its cluster, so newer events may be missing. Open the console of another node.'),
       isRegionSilent() && bad(' The other region is unreachable. If it has taken over, only its nodes have the newer events.'),

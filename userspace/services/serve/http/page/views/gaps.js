@@ -3,9 +3,9 @@
 import { bad, link, make, note, shape, show, table, tiles } from '../elements.js'
 import { clock, count, iso, moment, number, unix, zone, zoned } from '../format.js'
 import { Metrics } from '../metrics.js'
-import { KINDS, amountOf, around, marks, ofGap, ofWithdrawal, place, stateOf } from '../periods.js'
+import { KINDS, amountOf, around, marks, ofGap, ofWithdrawal, place, stateOf, withdrawalsNear } from '../periods.js'
 import { Refusal } from '../requests.js'
-import { RANGE } from '../view.js'
+import { RANGE, SOURCES } from '../view.js'
 
 /** @typedef {import('../view.js').View} View */
 /** @typedef {import('../periods.js').Period} Period */
@@ -90,7 +90,7 @@ function track(lane, run, { stored, stamped }, range) {
 
 /** @param {View} view @param {Map<number, number>} beginnings for removal() */
 async function load(view, beginnings) {
-  const { source, symbol, producer } = view.query, filter = { source, symbol, producer, ...view.range }
+  const { symbol, producer } = view.query, source = view.sources, filter = { source, symbol, producer, ...view.range }
   /** @type {[Gaps, Gaps, Gaps & { runs: Run[] }, Gaps]} */
   const answers = await Promise.all([view.json('/gaps', { ...filter, show: 'open' }), view.json('/gaps', { ...filter, show: 'closed' }),
     view.json('/gaps', { ...filter, show: 'runs' }), view.json('/gaps', { ...filter, source: ANY_SOURCE })])
@@ -108,10 +108,10 @@ async function load(view, beginnings) {
   /** @param {Gap | Run} item */
   const laneOf = item => (item.unit ? lane(sources, sourceOf(item)) : lane(producers, item.producer))
   for (const g of listed) laneOf(g).periods.push(ofGap(g))
-  for (const run of runs) if (!source || !run.unit || sourceOf(run) === source) track(laneOf(run), run, removed, range)
+  for (const run of runs) if (!source || !run.unit || source.includes(sourceOf(run) ?? '')) track(laneOf(run), run, removed, range)
   // With a producer, the other producers' gaps are not listed, so nothing can be said about the sources.
   for (const { source: name, events } of counted.counts) if (!producer || sources.has(name)) lane(sources, name).events = events
-  const withdrawals = (counted.withdrawals ?? []).filter(w => !producer || sources.has(w.source ?? UNKNOWN))
+  const withdrawals = (await withdrawalsNear(view, { source, symbol }, range, counted.withdrawals ?? [])).filter(w => !producer || sources.has(w.source ?? UNKNOWN))
   for (const w of withdrawals) lane(sources, w.source).periods.push(ofWithdrawal(w))
   for (const [name, { shared }] of sources) shared.push(...ofAnySource.gaps.filter(g => sourceOf(g) !== name).map(ofGap))
   const more = answers.some(answer => answer.more), isBehind = answers.some(answer => answer.note)
@@ -140,7 +140,7 @@ function days(view, time) {
   /** @param {number} from @param {number} later by so many days */
   const date = (from, later) => iso(unix(clock(from).slice(0, 10)) + later * DAY_S).slice(0, 10)
   /** @param {string} text @param {number} from @param {number} later */
-  const day = (text, from, later) => link(text, 'gaps', { ...view.query, from: date(from, later), to: date(from, later + 1), 'time-zone': zone })
+  const day = (text, from, later) => link(text, 'gaps', view.with({ from: date(from, later), to: date(from, later + 1), 'time-zone': zone }))
   return make('div', { class: 'buttons' }, day('Previous day', time, -1), day('Today', Date.now() / 1000, 0), day('Next day', time, 1))
 }
 
@@ -185,7 +185,7 @@ function lists(view, { listed, withdrawals, totals, sourceOf, isBehind }) {
 
 /** @param {View} view */
 export function gaps(view) {
-  view.form([{ name: 'source', label: 'Source' }, { name: 'symbol', label: 'Symbol' }, { name: 'producer', label: 'Producer or stream' }, ...RANGE])
+  view.form([SOURCES, { name: 'symbol', label: 'Symbol' }, { name: 'producer', label: 'Producer or stream' }, ...RANGE])
   const beginnings = new Map(), top = view.card('Sources and producers'), body = view.card('Gaps and withdrawals', 'optional'), sums = view.card('Since the log began', 'optional')
   view.watch(top, async () => {
     const found = await load(view, beginnings), { totals } = found
