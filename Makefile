@@ -207,7 +207,7 @@ $(OUT)/sluice-runner:
 
 # What a producer links with: the client, and of the rest only frames and TLS.
 LIBSLUICE := $(patsubst %.c,$(OUT)/%.o,$(wildcard userspace/client/*.c) $(addprefix userspace/common/,net/frame.c net/token_file.c base/protobuf/wire.c \
-               base/utf8.c $(addprefix net/tls/,tls.c tls_context.c tls_files.c certificate.c) base/watch.c)) \
+               base/protobuf/call_rows.c base/utf8.c $(addprefix net/tls/,tls.c tls_context.c tls_files.c certificate.c) base/watch.c)) \
              $(GEN)/proto/event.pb.o $(GEN)/proto/wire.pb.o
 $(OUT)/libsluice.a: $(LIBSLUICE)
 	@rm -f $@

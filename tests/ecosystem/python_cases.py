@@ -123,7 +123,7 @@ def columns_agree_with_rows():
         table = pa.table({name: pa.array(random.choices(pool + [None], [4 * len(pool)] + [1] * len(pool), k=201))
                           for name, pool in pools.items()}).slice(1)
         options = dict(source="random-%d" % turn, symbol=None if "symbol" in names else "A" * (turn % 3),
-                       history=True, check=False)
+                       history=True, check=False, ids="content")
         # As iterators, because random rows raise the doubts that stop a table or a list.
         first, second = client.send(iter([table]), **options), client.send(iter(table.to_pylist()), **options)
         assert first.skipped == second.skipped, pools

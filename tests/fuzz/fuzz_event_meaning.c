@@ -8,6 +8,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/protobuf/call_rows.h"
 #include "base/protobuf/event_meaning.h"
 #include "base/protobuf/wire.h"
 #include "tests/lib/line.h"
@@ -66,6 +67,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
         return 0;
     bytes -= 3;
     e = event_meaning_read(&meaning, event, bytes);
+    struct call_row row[] = { call_row_read(event, bytes), call_row_read(event, bytes) };
+
+    if (call_ids_make(row, 2, 0, 0)) /* equal rows of one call stay apart */
+        assert(memcmp(row[0].id, row[1].id, CALL_ID_BYTES) != 0);
     if (line_decode(l, event, bytes) != 0)
         return 0;
     assert(e == 0);

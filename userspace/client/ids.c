@@ -9,11 +9,15 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "base/clock.h"
+#include "base/protobuf/call_rows.h"
 #include "base/protobuf/wire.h"
 #include "proto/event.pb.h"
 
 #define ID_BYTES       (CLIENT_ID_PREFIX_BYTES + 4u)
 #define ID_FIELD_BYTES (2u + ID_BYTES)
+
+static_assert(ID_BYTES == CALL_ID_BYTES);
 
 /* Returns the request's EventBatch, whose first fields are the events. */
 static struct wire body_of(const struct request *r)
@@ -46,13 +50,13 @@ static bool has_id(const uint8_t *event, uint32_t bytes)
     return false;
 }
 
-static void copy_with_ids(struct request *to, const struct request *from)
+static void copy_with_ids(struct request *to, const struct request *from,
+                          const struct call_row *row)
 {
     struct wire body = body_of(from);
     uint8_t *at = to->data + FRAME_BATCH_HEAD_MAX;
 
     to->frame = at;
-    to->has_assigned_ids = true;
     to->nameless = false;
     for (uint32_t i = 0; i < from->events; i++) {
         const uint8_t *event;
@@ -62,15 +66,31 @@ static void copy_with_ids(struct request *to, const struct request *from)
         at +=
             frame_put_event_head(at, FRAME_EVENT_HEAD_MAX, bytes + (needs_id ? ID_FIELD_BYTES : 0));
         at = mempcpy(at, event, bytes);
+        to->is_id_assigned[i] = needs_id;
         if (!needs_id)
             continue;
         *at++ = sluice_v1_Event_id_tag << 3 | WIRE_LENGTH;
         *at++ = ID_BYTES;
-        at = mempcpy(at, to->id_prefix, sizeof to->id_prefix);
-        at = mempcpy(at, &i, sizeof i);
+        memcpy(mempcpy(at, to->id_prefix, sizeof to->id_prefix), &i, sizeof i);
+        if (row[i].is_named)
+            memcpy(at, row[i].id, ID_BYTES);
+        at += ID_BYTES;
     }
     at = mempcpy(at, body.at, (size_t)(body.end - body.at));
     to->bytes = (size_t)(at - to->frame);
+}
+
+static bool rows_name(struct call_row *row, const struct request *r)
+{
+    struct wire body = body_of(r);
+
+    for (uint32_t i = 0; i < r->events; i++) {
+        const uint8_t *event;
+        const uint32_t bytes = next_event(&body, &event);
+
+        row[i] = call_row_read(event, bytes);
+    }
+    return call_ids_make(row, r->events, clock_unix_ns(), 0);
 }
 
 int ids_assign(struct request **ret, struct sluice_client *c, struct request *r)
@@ -81,19 +101,27 @@ int ids_assign(struct request **ret, struct sluice_client *c, struct request *r)
     ssize_t got;
     int e;
 
-    if (!r->nameless || !c->assigns_ids) {
-        *ret = r;
+    *ret = r;
+    if (!r->nameless || (!c->assigns_ids && !c->is_watched))
+        return 0;
+    struct call_row *row = calloc(r->events, sizeof *row);
+
+    /* The batches of Sluice's own commands are no calls, because they are cut by chance. */
+    if (row != NULL && !(c->is_watched && rows_name(row, r)) && !c->assigns_ids) {
+        free(row);
         return 0;
     }
     got = getrandom(r->id_prefix, sizeof r->id_prefix, 0);
     e = got < 0 ? -errno : 0;
-    copy = e == 0 ? malloc(sizeof *copy + room) : NULL;
+    copy = e == 0 && row != NULL ? malloc(sizeof *copy + room + r->events) : NULL;
     if (copy != NULL) {
         *copy = *r;
-        copy_with_ids(copy, r);
+        copy->is_id_assigned = (bool *)copy->data + room;
+        copy_with_ids(copy, r, row);
         assert(FRAME_BATCH_HEAD_MAX + copy->bytes <= room);
         *ret = copy;
     }
+    free(row);
     free(r);
     return e == 0 && copy == NULL ? -ENOMEM : e;
 }
@@ -102,12 +130,11 @@ void ids_report(const struct request *r, struct sluice_outcome *outcome)
 {
     struct wire body = body_of(r);
 
-    for (uint32_t i = 0; r->has_assigned_ids && i < r->events; i++) {
+    for (uint32_t i = 0; r->is_id_assigned != NULL && i < r->events; i++) {
         const uint8_t *event;
         const uint32_t bytes = next_event(&body, &event);
 
-        if (bytes < ID_BYTES ||
-            memcmp(event + bytes - ID_BYTES, r->id_prefix, sizeof r->id_prefix) != 0)
+        if (!r->is_id_assigned[i])
             continue;
         outcome[i].id = event + bytes - ID_BYTES;
         outcome[i].id_bytes = ID_BYTES;

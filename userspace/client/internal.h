@@ -76,7 +76,7 @@ struct request {
     uint32_t attempts, events;
     sluice_v1_TypeName type; /* of sluice_send_custom(); else its number is 0 */
     bool nameless;           /* an event has no id */
-    bool has_assigned_ids;   /* they begin with id_prefix (ids.h) */
+    bool *is_id_assigned;    /* for each event, behind the data (ids.h); NULL: for none */
     uint8_t id_prefix[CLIENT_ID_PREFIX_BYTES];
     size_t bytes;
     bool waiting; /* in the heap of waiting requests, until due_ns */

@@ -9,7 +9,8 @@
  * way, and the client refuses them unless options.allow_missing_ids is set. They may be stored
  * twice after a broken connection, and NOT_LEADER or REGION_UNREACHABLE (see below) is reported for
  * them at once. If retry_ms_max is also SLUICE_RETRY_FOREVER, the client assigns the missing ids
- * itself, so these events are retried like all others, and stored once.
+ * itself, so these events are retried like all others, and stored once. It also does so, from their
+ * contents, for a batch that cannot recur by chance (docs/reference/duplicates.md).
  *
  * Events that the server cannot take now (NOT_LEADER, OVERLOADED, STOPPING, PAUSED), or that are
  * not durable in the other region in time (REGION_UNREACHABLE), are sent again, after a pause,

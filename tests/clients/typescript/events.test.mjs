@@ -24,6 +24,20 @@ test('decimals come back exactly, in their shortest form', () => {
   assert.equal(echo({ size: 2n ** 63n - 1n }).size, '9223372036854775807');
 });
 
+test('only a trade with a trade id and a time gets the same id twice', () => {
+  const idOf = (fields) => store({ ...trade(1, fields), id: undefined }).id;
+  const timed = { tradeId: '7', timestamp: 5n * 10n ** 17n };
+  for (const fields of [timed, { ...timed, type: 'cancel', tradeId: undefined, cancels: '7' }]) {
+    assert.equal(idOf(fields), idOf(fields));
+  }
+  assert.notEqual(idOf({ ...timed, aggressor: 'buy' }), idOf({ ...timed, aggressor: 'sell' }));
+  for (const change of [{ tradeId: undefined }, { tradeId: '0' }, { timestamp: undefined }]) {
+    assert.notEqual(idOf({ ...timed, ...change }), idOf({ ...timed, ...change }));
+  }
+  const bytes = serialize({ type: 1, source: 's', timestampNs: 1, trade: { tradeId: '7' } });
+  assert.equal(store(bytes).id, store(bytes).id);
+});
+
 test('a number of up to 15 digits means the same as its text', () => {
   const random = seeded(1);
   for (let i = 0; i < 2000; i++) {

@@ -159,7 +159,7 @@ def test_random_loads_and_kills_keep_the_invariants(node: Node, has_ids: bool) -
         stale = Counter(before) - Counter(outside(before, file) + file)
         if chance.random() < 0.4:
             source.disturbed(file, chance.randint(1, 8))
-            summary, now = source.send(file, code=None), source.shown()
+            summary, now = source.send(file, "--overlap", code=None), source.shown()
             check_nothing_doubled(now, before, file)
             assert not Counter(before) - Counter(now) and source.withdrawals() == used  # L4
             assert summary["code"] == bool(Counter(file) - Counter(now)), summary
@@ -193,10 +193,10 @@ def test_a_correction_of_many_symbols_takes_one_withdrawal_and_keeps_the_order_o
     source, wrong = Source(node), [Row(0, f"S{n}", price) for n in range(300) for price in (1, 9, 3, 4)]
     right = [r._replace(price=2) if r.price == 9 else r for r in wrong]
     source.send(wrong, "--batch", "599")
-    assert source.send(right)["other_rows"] == 300
+    assert source.send(right, "--overlap")["other_rows"] == 300
     assert [source.send(right, "--replace")["withdrawals"] for _ in range(2)] == [1, 0]
     assert source.shown() == right
-    grown = source.send(right + [Row(1)])
+    grown = source.send(right + [Row(1)], "--overlap")
     assert (grown["accepted"], grown["duplicates"]) == (1, 1200) and "warning" not in grown["said"]
 
 
@@ -230,10 +230,10 @@ def test_a_replacement_warns_about_what_it_cannot_correct(node: Node, right: lis
     assert warning in said and ("warning" in said) == bool(warning), said
 
 
-def test_bars_that_return_to_earlier_values_get_a_warning(node: Node) -> None:
+def test_bars_that_return_to_earlier_values_stop_a_load(node: Node) -> None:
     source = Source(node)
     bars = "date,symbol,open,high,low,close,volume\n2024-01-02,A,1,1,1,1,{}\n2024-01-03,A,1,1,1,1,7\n".format
-    assert ["warning" in source.send(bars(volume))["said"] for volume in (1, 2, 2, 1)] == [False, False, False, True]
+    assert [source.send(bars(volume), code=None)["code"] for volume in (1, 2, 2, 1)] == [0, 0, 0, 4]
     source.send(bars(1), "--replace")
     assert "warning" not in source.send(bars(1))["said"]
 
@@ -308,7 +308,7 @@ def test_failovers_and_simultaneous_senders_keep_the_invariants() -> None:
         leader = cluster.leader()
         source.node = chance.choice([m for m in cluster if m is not leader])
         source.words[-1] = ",".join(f"127.0.0.1:{m.port}" for m in cluster)
-        rivals = [source.start(file, "--batch", "2", word) for word in ("--quiet", "--replace", "--replace")]
+        rivals = [source.start(file, "--batch", "2", word) for word in ("--overlap", "--replace", "--replace")]
         source.disturbed(file, chance.randint(1, 20), "--replace", fault=lambda _: leader.kill())
         for rival in rivals:
             said = rival.communicate(timeout=WAIT_S)

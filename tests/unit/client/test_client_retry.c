@@ -417,6 +417,34 @@ static void a_client_that_waits_forever_assigns_missing_ids(void **state)
     client_give_up(c);
 }
 
+/* The expected id must never change, because a retry may come from another release. */
+static void a_repeated_call_with_a_trade_id_gets_the_same_ids(void **state)
+{
+    const uint8_t trade[] = { 0x08, 1, 0x12, 1, 's',  0x21, 1,    0, 0,  0,
+                              0,    0, 0,    0, 0x32, 3,    0x42, 1, '7' };
+    struct sluice_options o = options_make();
+    struct frame f;
+
+    o.allow_missing_ids = 1;
+    struct sluice_client *c = client_open(&o);
+
+    server_welcome(&server);
+    for (uintptr_t call = 1; call <= 2; call++) {
+        const struct result *got = &reports.result[call];
+
+        assert_int_equal(sluice_send(c, (const void *[]){ trade }, &(size_t){ sizeof trade }, 1,
+                                     (void *)call, -1, NULL),
+                         0);
+        server_receipt(&server, server_read_batch(&server, &f), 1);
+        assert_int_equal(sluice_flush(c, -1), 0);
+        assert_int_equal(got->outcome[0].id_bytes, sizeof got->id);
+        assert_memory_equal(got->id,
+                            "\xde\x82\xc2\xc6\x4e\xaa\x01\x03\x3c\x27\xff\x24\x2e\x0e\xe4\x3b",
+                            sizeof got->id);
+    }
+    client_give_up(c);
+}
+
 static void a_feed_that_lifts_its_limit_leaves_ids_to_the_server(void **state)
 {
     struct sluice_options o = options_make();
@@ -615,6 +643,7 @@ int main(void)
         TEST(a_batch_with_an_assigned_id_is_not_sent_again),
         TEST(a_batch_without_ids_that_may_be_taken_is_not_sent_again),
         TEST(a_client_that_waits_forever_assigns_missing_ids),
+        TEST(a_repeated_call_with_a_trade_id_gets_the_same_ids),
         TEST(a_feed_that_lifts_its_limit_leaves_ids_to_the_server),
         TEST(after_a_failover_the_last_place_is_told),
         TEST(others_go_on_while_one_waits),

@@ -15,12 +15,14 @@ from ._batches import Batch, TableBatch
 from ._client import Client
 from ._errors import (AccessError, BarWarning, BookWarning, CutWarning, DataError, DateWarning, Error, GapWarning,
                       HiddenRowsWarning, IncompleteError, InUseError, LoadRange, MisfitWarning, PrecisionWarning,
-                      Refusal, RefusedError, RequestError, RetentionError, RollbackError, SendResult, StaleWarning,
-                      SymbolWarning, TLSError, UnavailableError, UpgradeError, WindowFullError, WithdrawalError)
+                      Refusal, RefusedError, RepeatWarning, RequestError, RetentionError, RollbackError, SendResult,
+                      StaleWarning, SymbolWarning, TLSError, UnavailableError, UpgradeError, WindowFullError,
+                      WithdrawalError)
 from ._event import Event, Level
 from ._follow import Following
 from ._group import Assignment, GrantedShare
 from ._lean import lean_actions
+from ._parts import Parts
 from ._producer import Producer
 from ._subscription import Batches, Subscription, TableBatches
 from ._withdrawal import Span, Withdrawal
@@ -29,7 +31,8 @@ __version__ = "0.10.0"
 __all__ = ["AccessError", "Answer", "Assignment", "BarWarning", "Batch", "Batches", "BookWarning", "Client",
            "CutWarning", "DataError", "DateWarning", "Error", "Event", "Following", "GapWarning", "GrantedShare",
            "HiddenRowsWarning", "InUseError", "IncompleteError", "Level", "LoadRange", "MisfitWarning",
-           "PrecisionWarning", "Producer", "Refusal", "RefusedError", "RequestError", "RetentionError", "RollbackError",
+           "Parts", "PrecisionWarning", "Producer", "Refusal", "RefusedError", "RepeatWarning",
+           "RequestError", "RetentionError", "RollbackError",
            "SendResult", "Span", "StaleWarning", "Subscription", "SymbolWarning", "TLSError", "TableBatch",
            "TableBatches", "UnavailableError", "UpgradeError", "WindowFullError", "Withdrawal", "WithdrawalError",
            "lean_actions"]

@@ -89,7 +89,7 @@ def send(client: Client, data: Any, source: str, **options: Any) -> SendResult:
     client._cluster.asked_schemas.pop(TYPE, None)  # it may have been registered just now
     if not client._cluster.fresh_schema(True, TYPE):
         raise RequestError(UNREGISTERED)
-    options.setdefault("history", True)
+    options = {"history": True, "ids": "content", **options}
     now_ns = time.time_ns()  # a node takes no time of the future
     result = client.send([{"time": min(day * DAY_NS + DAY_NS // 2, now_ns), "symbol": symbol,
                            "ex_date": str(DAY_0 + timedelta(day)), **action}

@@ -22,6 +22,7 @@ from ._group import Assignment, GroupSubscription, Membership
 from ._input import is_table, length
 from ._log import log, say_if_swallowed
 from ._network import RETRY_S, Cluster, Pool, parse
+from ._parts import Parts
 from ._producer import Outbox, Producer
 from ._progress import Progress
 from ._rows import Rules
@@ -48,6 +49,7 @@ JSON_NAMES = {name: re.sub("_(.)", lambda letter: letter[1].upper(), name)
               for detail in DETAILS.values() for name in detail.names}
 UNITS_S = {"s": 1, "sec": 1, "second": 1, "m": 60, "min": 60, "minute": 60, "h": 3600, "hour": 3600, "d": 86400,
            "day": 86400, "w": 604800, "week": 604800}
+Ids = Literal["content", "random"] | Parts | None
 Durability = Literal["quorum", "region"] | None
 DURABILITIES: dict[Durability, int] = {None: 0, "quorum": QUORUM, "region": REGION}
 
@@ -121,7 +123,7 @@ class Client:
 
     def send(self, data: object, *, source: str | None = None, symbol: str | None = None, type: str | None = None,
              time_zone: str | None = None, rename: Mapping[str, str] | None = None,
-             other_columns: Literal["refuse", "skip", "keep"] = "refuse", ids: Literal["content", "random"] = "content",
+             other_columns: Literal["refuse", "skip", "keep"] = "refuse", ids: Ids = None,
              durability: Durability = None, history: bool = False,
              check: bool = True, generation: int | None = None) -> SendResult:
         """Stores rows as events, and returns when each has its receipt.
@@ -133,8 +135,9 @@ class Client:
         time_zone       The zone of times that have none.
         rename          The names of members, by the names of columns. An entry also confirms a doubtful reading.
         other_columns   Unknown columns are refused, skipped, or kept as attributes.
-        ids             A row without an id gets one from its "content", so that it is a duplicate when it is sent
-                        again. With "random", each call stores its rows anew.
+        ids             A row without an id gets one from its contents, so that it is a duplicate when it is sent again.
+                        A few such duplicates are a doubt: "content" confirms them, and a Parts object makes them
+                        events of their own. With "random", each call stores its rows anew.
         durability      By default, receipts wait for both regions, if there are two, and go on as `degraded` in an
                         outage. "quorum" waits only for the active region, and "region" always for both.
         history         Allows events of any age. This is for admins.
@@ -162,7 +165,7 @@ class Client:
     async def send_async(self, data: object, *, source: str | None = None, symbol: str | None = None,
                          type: str | None = None, time_zone: str | None = None, rename: Mapping[str, str] | None = None,
                          other_columns: Literal["refuse", "skip", "keep"] = "refuse",
-                         ids: Literal["content", "random"] = "content",
+                         ids: Ids = None,
                          durability: Durability = None, history: bool = False, check: bool = True,
                          generation: int | None = None) -> SendResult:
         """As `send`, for asyncio. `data` may also be an async iterable. Concurrent calls share one connection.
@@ -191,7 +194,7 @@ class Client:
     def producer(self, *, source: str | None = None, symbol: str | None = None, type: str | None = None,
                  time_zone: str | None = None, rename: Mapping[str, str] | None = None,
                  other_columns: Literal["refuse", "skip", "keep"] = "refuse",
-                 ids: Literal["content", "random"] = "content", durability: Durability = None,
+                 ids: Ids = None, durability: Durability = None,
                  history: bool = False, check: bool = True, generation: int | None = None,
                  window: int = WINDOW_ROWS) -> Producer:
         """Opens a producer, whose `put` takes one event and does not wait for the receipt.
@@ -407,9 +410,10 @@ def log_position(client: Client, options: Mapping[str, Any]) -> int:
 
 
 def send_rules(cluster: Cluster, data: object, source: str | None, symbol: str | None, type: str | None,
-               time_zone: str | None, rename: Mapping[str, str] | None, other_columns: str, ids: str,
+               time_zone: str | None, rename: Mapping[str, str] | None, other_columns: str, ids: Ids,
                durability: Durability, generation: int | None) -> Rules:
-    for given, choices in ((other_columns, ("refuse", "skip", "keep")), (ids, ("content", "random")),
+    for given, choices in ((other_columns, ("refuse", "skip", "keep")),
+                           ("content" if ids is None or isinstance(ids, Parts) else ids, ("content", "random")),
                            ("quorum" if durability is None else durability, ("quorum", "region"))):
         if given not in choices:
             raise RequestError(f"{given!r} is none of {', '.join(choices)}")
@@ -419,6 +423,7 @@ def send_rules(cluster: Cluster, data: object, source: str | None, symbol: str |
     defaults = {name: value for name, value in (("source", source), ("symbol", symbol), ("type", type)) if value}
     return Rules(defaults, rename or {}, other_columns, zone, ids == "random", is_table(data), symbol != "",
                  id_suffix=f"~{generation}".encode() if generation else b"", skips_placeholders=data is not None,
+                 parts=ids if isinstance(ids, Parts) else None, overlaps=ids == "content",
                  fresh_types=cluster.fresh_types, fresh_schema=cluster.fresh_schema)
 
 

@@ -154,6 +154,10 @@ class HiddenRowsWarning(UserWarning):
     """A bar that was sent is revised by a later row, so queries take only that one."""
 
 
+class RepeatWarning(UserWarning):
+    """Rows have counted as duplicates, but may be events of their own, or bars that were meant to take effect."""
+
+
 class PrecisionWarning(UserWarning):
     """A float cannot hold all digits of a number."""
 

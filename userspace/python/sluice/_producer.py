@@ -27,6 +27,7 @@ from ._input import is_event
 from ._log import SENDER, log, say, say_if_swallowed
 from ._network import RETRY_S, WARN_EVERY_S, Cluster, Connection
 from ._progress import Progress
+from ._repeats import Repeats
 from ._rows import Rules, chunk_of, encode_at_once, encode_event, encode_in_loop
 from ._send import Batch, Sender, span
 from ._send_async import TURN_ROWS, WINDOW_BYTES
@@ -48,7 +49,7 @@ class Outbox(Sender):
     def __init__(self, cluster: Cluster, rules: Rules, history: bool, durability: int, window: int) -> None:
         super().__init__(cluster, None, history, durability, Progress("", False))
         self.rules, self.sources, self.window = rules, rules.sources, window
-        rules.repeats_rows = False
+        rules.repeats_rows, self.repeats = False, Repeats(rules)
         self.make_locks()
         self.queue: list[Parts | str] = []
         self.started = self.settled = 0  # the events that have left the queue, and those of the finished rounds

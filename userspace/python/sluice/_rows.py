@@ -22,6 +22,7 @@ from ._errors import DataError, Refusal
 from ._event import CUSTOM, DETAILS, KINDS, OTHER, TYPE_NAMES, Detail, Event, Level, Named, with_name, read_event
 from ._hidden import BAR_HEAD, HiddenBars
 from ._messages import Field, plain_name
+from ._parts import ID_DISTANCE, Parts as CallParts
 from ._shapes import Encoder, Parts, compile_shape, decline
 
 T = TypeVar("T")
@@ -46,7 +47,6 @@ NEEDED = {"trade": ("price", "size"), "bar": ("open", "high", "low", "close", "l
 SIDES = {"buy": 1, "b": 1, "1": 1, "sell": 2, "s": 2, "2": 2, "n": 0}
 ROUGH = "rough_"  # before the name of a time: a second column for it, which may have only microseconds
 TYPE_TAG, SOURCE_TAG, ID_TAG, ENRICHMENT_TAG = 0x08, 0x12, 0x1a, 0x7a
-ID_DISTANCE = 1 << 18
 SHAPES_MAX = 256
 NO_SYMBOL = 'give symbol="NAME" or rename={"COLUMN": "symbol"}, or symbol="" for events that have none'
 UNKNOWN_TYPE = "the type %r is not known; `sluice schema set` registers a type of your own"
@@ -101,6 +101,8 @@ class Rules:
     needs_symbol: bool = True
     own_types: Mapping[str, int] = dataclasses.field(default_factory=dict)
     id_suffix: bytes = b""  # of the generation
+    parts: CallParts | None = None
+    overlaps: bool = False  # the user has said that rows which equal stored ones are duplicates
     hidden: HiddenBars | None = None
     skips_placeholders: bool = True
     repeats_rows: bool = True  # after a rollback, as `send` does
@@ -153,7 +155,7 @@ class Rules:
 
     def rewind(self) -> None:
         self.recent: dict[str, int] = {}
-        self.older: dict[str, int] = {}
+        self.older: dict[str, int] = self.parts.counts if self.parts else {}
         self.hidden = self.hidden and HiddenBars()
 
     def confirmed_members(self) -> set[str | None]:

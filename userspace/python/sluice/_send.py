@@ -23,6 +23,7 @@ from ._log import log
 from ._network import REFUSALS, Cluster, Connection, Patience
 from ._order import Order, reversed_chunks
 from ._progress import Progress
+from ._repeats import BARS_WAITING, Repeats, is_bar
 from ._rows import PLACEHOLDER, UNKNOWN_TYPE, Chunk, Rules, renumbered, source_of
 
 # Without a receipt. The node must have room for the receipts of these rows, since nobody reads during a write.
@@ -103,6 +104,11 @@ class Load:
         return f"\nTo withdraw what this call has stored{doubt}:{commands}\n{caution}" if commands else ""
 
 
+def exceptions_of(receipt: list[tuple[int, Any]]) -> dict[int, dict[int, Any]]:
+    """By the places in the batch."""
+    return {each.get(1, 0): each for each in (dict(pb.fields(value)) for field, value in receipt if field == 11)}
+
+
 def span(*parts: Sequence[int]) -> range:
     """The shortest range with all rows of these sequences, each of which ascends or descends."""
     ends = [part[at] for part in parts for at in (0, -1)]
@@ -111,6 +117,7 @@ def span(*parts: Sequence[int]) -> range:
 
 class Tally:
     """The results of the rows of one call."""
+    repeats: Repeats
 
     def __init__(self) -> None:
         self.result = SendResult()
@@ -165,7 +172,7 @@ class Tally:
             is_used_up = self.done() < rows_before  # such as a list of readers, which a second pass finds empty
             if not self.at_risk() and not is_used_up:
                 break
-            rows_before = self.done()
+            rows_before, self.repeats.is_repeat = self.done(), True
             if is_used_up or is_read_once:
                 raise self.rollback_error("rows that had a receipt", "send all rows again")
 
@@ -203,8 +210,11 @@ class Tally:
         result.withdraw, result.withdraw_complete = self.load.listed(), self.load.is_complete
         if rules.hidden and rules.hidden.warning:
             warnings.warn(rules.hidden.warning, HiddenRowsWarning, 4)
+        self.repeats.judge(result.accepted > 0, check and not result.refused)
         if check and result.refused:
             raise self.refused_error(rules)
+        if rules.parts:
+            rules.parts.add(rules.older, rules.recent)
         return result
 
     def refused_error(self, rules: Rules, unsent: int = 0) -> RefusedError:
@@ -385,12 +395,15 @@ class Sender(Tally, Pipeline):
         Pipeline.__init__(self, cluster, connection, history, durability)
         self.progress = progress
         self.sources: set[bytes] = set()  # Rules.sources
+        self.guard: Guard | None = None
 
     def send(self, data: Any, rules: Rules, check: bool) -> SendResult:
         self.sources = rules.sources
-        guard = Guard(self.cluster, data, rules)
+        self.repeats = Repeats(rules)
+        self.guard = guard = Guard(self.cluster, data, rules)
         try:
             self.send_all(data, rules, guard, check)
+            self.repeats.ask(guard.ask)
         except BaseException as e:
             self.annotate(e, bool(self.sent or self.waiting))
             raise
@@ -453,10 +466,23 @@ class Sender(Tally, Pipeline):
     def count(self, batch: Batch, fields: list[tuple[int, Any]]) -> None:
         receipt = dict(fields)
         self.note_records(batch, fields)
+        self.note_repeats(batch, fields)
         assert self.connection
         self.count_stored(receipt.get(7, 0), receipt.get(8, 0), receipt, batch.rows, self.connection.epoch)
         if not self.trouble:
             self.progress.update(self.done())
+
+    def note_repeats(self, batch: Batch, fields: list[tuple[int, Any]]) -> None:
+        repeats, receipt = self.repeats, dict(fields)
+        needs_rows = receipt.get(8) or (receipt.get(7) and (repeats.bars or repeats.revised))
+        if not needs_rows or (repeats.is_repeat and not any(map(is_bar, batch.events))):
+            return
+        exceptions = exceptions_of(fields)
+        for at, (row, event) in enumerate(zip(batch.rows, batch.events)):
+            if (at not in exceptions or exceptions[at][2] == DUPLICATE) and (self.guard or not is_bar(event)):
+                repeats.add(row, event, exceptions.get(at), batch.is_repeated)
+        if self.guard and len(repeats.bars) >= BARS_WAITING:
+            repeats.ask(self.guard.ask)
 
     def note_records(self, batch: Batch, fields: list[tuple[int, Any]]) -> None:
         """Adds the records in which the batch's events were stored to the load, but not those of other loads."""

@@ -23,8 +23,9 @@ from ._input import Piece, chunks, is_at_hand, is_event, is_iterator, is_stream,
 from ._log import SENDER
 from ._network import REUSE_S, Cluster, Pool
 from ._order import Order, reversed_chunks
+from ._repeats import Repeats
 from ._rows import Chunk, Rules, chunk_of, encode_event, encode_in_loop, source_of
-from ._send import DUPLICATE, WINDOW_ROWS, Batch, Pipeline, Tally
+from ._send import DUPLICATE, WINDOW_ROWS, Batch, Pipeline, Tally, exceptions_of
 
 WINDOW_BYTES = 16 << 20  # without a result; each call may exceed this and WINDOW_ROWS by one event or table slice
 CALLS_MAX = 16384  # each takes about 10 KiB
@@ -88,13 +89,15 @@ class Round(Pipeline):
         receipt = dict(fields)
         if not (receipt.get(7) or receipt.get(8)):
             return
-        exceptions = {e.get(1, 0): e for e in (dict(pb.fields(value)) for field, value in fields if field == 11)}
+        exceptions = exceptions_of(fields)
         epoch = receipt.get(2) or node_epoch
         if not exceptions and not unconfirmed:  # all rows were accepted, so each call is told only once
             for call, group in itertools.groupby(map(self.rows.__getitem__, batch.rows), operator.attrgetter("call")):
                 rows, sources = list(group), call.rules.sources.copy()  # a table's thread may add to the set
                 for source in sources if len(sources) == 1 else {source_of(row.event) for row in rows}:
                     call.load.add(source, (epoch, receipt.get(4, 0)))
+                for row in rows if call.repeats.bars else ():
+                    call.repeats.add(row.number, row.event, None, False)
                 call.count_stored(len(rows), 0, receipt, [rows[0].number, rows[-1].number], node_epoch)
             return
         for at, row in enumerate(self.rows[number] for number in batch.rows):
@@ -107,6 +110,7 @@ class Round(Pipeline):
                 index = dict(pb.fields(exception.get(3, b""))).get(1, 0)
                 row.call.load.add_original(source_of(row.event), (epoch, index))
             if not unconfirmed:
+                row.call.repeats.add(row.number, row.event, exception, batch.is_repeated)
                 row.call.count_stored(int(exception is None), int(exception is not None), receipt, [row.number],
                                       node_epoch)
 
@@ -200,7 +204,7 @@ class Call(Tally):
 
     def __init__(self, courier: Courier, rules: Rules) -> None:
         super().__init__()
-        self.courier, self.rules = courier, rules
+        self.courier, self.rules, self.repeats = courier, rules, Repeats(rules)
         self.taken = 0  # rows of this pass over the data
         self.has_types = False
         self.is_in_table = False  # some rows of an item may not be taken yet
@@ -222,6 +226,8 @@ class Call(Tally):
             for _ in self.passes(data, self.rules, is_read_once):
                 self.taken = 0
                 await self.run(data, is_read_once, check)
+            if self.repeats.bars:
+                await asyncio.to_thread(self.repeats.ask, self.guard.ask)
         except BaseException as e:
             self.annotate(e, self.is_pending())
             raise

@@ -10,10 +10,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <xxhash.h>
 
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/job/budget.h"
+#include "base/protobuf/event_meaning.h"
+#include "base/protobuf/wire.h"
 #include "query/engine/keep_up.h"
 #include "store/unpacked.h"
 
@@ -53,6 +56,9 @@ struct searching {
     bool has_met;      /* an event of the records up to as_of */
     struct ties *ties; /* if not NULL, it takes the events, and no row is judged */
     uint64_t hidden_last[KNOWN_ROWS_MAX];
+    struct {
+        uint64_t series, values;
+    } bar[KNOWN_ROWS_MAX]; /* ROWS_FIND_REVISED: digests of the bars that the query has met */
 };
 
 static int events_each(const struct searching *s, const struct query *q,
@@ -126,6 +132,25 @@ static int event_take(struct searching *s, const struct event_out *event, struct
     return 0;
 }
 
+/* Events of one time come in the order of the log, so the last revision has the last word. */
+static int revision_take(struct searching *s, const struct event_out *event,
+                         const struct row_fields *f)
+{
+    const struct rows_question *q = s->question;
+    const struct wire bar = wire_find(wire_init(f->event.at, f->event.n), sluice_v1_Event_bar_tag);
+    const uint64_t series = XXH3_64bits_withSeed(f->symbol.at, f->symbol.n, row_variant(f));
+    const uint64_t values =
+        event_meaning_detail_digest(sluice_v1_Event_bar_tag, bar.at, wire_left(&bar));
+
+    for (size_t i = s->at; i < q->n && q->row[i].ns == f->ns; i++) {
+        if (q->row[i].name == event->index && q->row[i].contents == event->slot)
+            s->bar[i] = (typeof(*s->bar)){ series, values };
+        else if (s->bar[i].series == series)
+            s->known->verdict[i].state = s->bar[i].values != values ? ROW_DIFFERS : ROW_NEW;
+    }
+    return 0;
+}
+
 /* Returns 1 to end the query, if the next row is far ahead. */
 static int on_event(void *searching, const struct event_out *event)
 {
@@ -140,6 +165,8 @@ static int on_event(void *searching, const struct event_out *event)
     s->passed = q->row[s->at].ns > event->time_ns ? s->passed + 1 : 0;
     if (s->passed > 0 || !row_fields_read(&f, event->event, event->event_bytes))
         return s->passed > PASSED_MAX;
+    if (q->kind == ROWS_FIND_REVISED)
+        return f.type == sluice_v1_EventType_BAR ? revision_take(s, event, &f) : 0;
     if (q->kind == ROWS_FIND_VALUES)
         return event_take(s, event, row_values_digest(&f), false);
     stored = row_digest_make(&f);
@@ -255,7 +282,8 @@ static int rows_find(struct searching *s)
     const struct rows_question *q = s->question;
     int e = 0;
 
-    s->expiry.withdrawn = NULL; /* the query has to give hidden events, too */
+    if (q->kind != ROWS_FIND_REVISED)
+        s->expiry.withdrawn = NULL; /* the query has to give hidden events, too */
     for (; s->query.symbols < q->symbols; s->query.symbols++)
         strcpy(s->query.symbol[s->query.symbols].text, q->symbol[s->query.symbols]);
     s->query.to_ns = q->row[q->n - 1].ns + 1;
@@ -266,7 +294,7 @@ static int rows_find(struct searching *s)
         e = events_each(s, &s->query, on_event, s);
     } while (e == 0 && s->passed > PASSED_MAX);
     /* After a stored event, the empty time would end within these rows, and save no question. */
-    if (e == 0 && q->kind != ROWS_FIND_VALUES && !s->has_met)
+    if (e == 0 && q->kind <= ROWS_FIND_IF_WITHDRAWN && !s->has_met)
         empty_time_find(s);
     return e;
 }
@@ -276,7 +304,6 @@ static int rows_find(struct searching *s)
 struct counting {
     const struct rows_span *span;
     uint64_t events, last_ns;
-    uint64_t contents, last_contents; /* of all last revisions, and of the one at last_ns */
 };
 
 /* Counts what an index cannot: events without a symbol, and the distinct times of bars. */
@@ -291,12 +318,7 @@ static int on_counted(void *counting, const struct event_out *event)
     if (c->span->bar_ns == 0) {
         c->events++;
     } else if (row_bar_ns(&f) == c->span->bar_ns) {
-        const uint64_t contents = row_digest_make(&f).contents;
-        const bool is_revision = f.ns == c->last_ns;
-
-        c->events += !is_revision;
-        c->contents += contents - (is_revision ? c->last_contents : 0);
-        c->last_contents = contents;
+        c->events += f.ns != c->last_ns;
         c->last_ns = f.ns;
     }
     return 0;
@@ -359,10 +381,7 @@ static int span_count(const struct searching *s, const struct rows_span *span, u
         e = events_each(s, q, on_counted, &counting);
     else
         counting.events = events;
-    const bool is_revised = counting.last_ns != 0 && events > span->rows &&
-                            counting.events == span->rows && counting.contents != span->contents;
-
-    *ret = counting.events | (is_revised ? KNOWN_REVISED : 0);
+    *ret = counting.events;
     return e;
 }
 
@@ -437,8 +456,8 @@ bool row_search_read(struct row_search *s, const sluice_v1_TradesQuestion *from)
     memcpy(&s->question, from->rows.bytes, MIN(from->rows.size, sizeof *q));
     strcpy(s->source, from->sources[0]);
     s->barrier = from->index;
-    const bool is_known_kind =
-        q->kind <= ROWS_FIND_IF_WITHDRAWN || q->kind == ROWS_COUNT || q->kind == ROWS_FIND_VALUES;
+    const bool is_known_kind = q->kind <= ROWS_FIND_IF_WITHDRAWN ||
+                               (q->kind >= ROWS_COUNT && q->kind <= ROWS_FIND_REVISED);
     bool is_good = from->sources_count == 1 && is_known_kind && q->n > 0 &&
                    q->n <= (q->kind == ROWS_COUNT ? KNOWN_SPANS_MAX : KNOWN_ROWS_MAX) &&
                    q->symbols <= KNOWN_SYMBOLS_MAX && from->rows.size == rows_question_bytes(q);

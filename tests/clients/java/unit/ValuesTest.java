@@ -2,6 +2,7 @@ package sluice.client;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -29,6 +30,17 @@ class ValuesTest {
         BigDecimal largest = new BigDecimal("9223372036854775807");
         assertEquals(largest, trade.size(largest).build().size());
         assertEquals(largest, trade.size(largest.setScale(30)).build().size());
+    }
+
+    @Test
+    void onlyATradeWithATradeIdAndATimeGetsTheSameIdTwice() {
+        assertNotEquals(trade.tradeId("7").build().id(), trade.build().id());
+        assertEquals(trade.time(Instant.ofEpochSecond(1)).build().id(), trade.build().id());
+        byte[] bytes = trade.build().message.toBuilder().clearId().build().toByteArray();
+        assertEquals(ByteString.copyFrom(EventBytes.withId(bytes)), ByteString.copyFrom(EventBytes.withId(bytes)));
+        assertNotEquals(trade.build().id(), trade.size(2).build().id());
+        assertNotEquals(trade.tradeId("0").build().id(), trade.build().id());
+        assertEquals(trade.cancels("7").build().id(), trade.build().id());
     }
 
     @Test

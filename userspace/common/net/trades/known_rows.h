@@ -16,13 +16,16 @@
 #define KNOWN_SYMBOL_BYTES 81u /* with the terminating zero */
 #define KNOWN_SOURCE_BYTES 65u
 #define KNOWN_TYPES        128u
-#define KNOWN_REVISED      (UINT64_C(1) << 63)
+#define KNOWN_COUNT_MASK   INT64_MAX /* release 0.9 may set the highest bit of a count */
 
 enum rows_kind {
     ROWS_FIND,
     ROWS_FIND_IF_WITHDRAWN, /* the node searches only if the source has withdrawals */
     ROWS_COUNT = 3,
     ROWS_FIND_VALUES, /* the digests are those of row_values_digest(); it searches up to as_of */
+    /* Each row is a stored bar, with its index as the name and its slot as the contents. Its verdict
+     * is ROW_DIFFERS if the bar's last revision has other values. */
+    ROWS_FIND_REVISED,
 };
 
 struct row_digest {
@@ -37,9 +40,7 @@ struct rows_span {
      * If bar_ns is not 0 and the span has more events than `rows`, the node counts the distinct
      * times of the bars of this length. */
     uint64_t bar_ns, rows;
-    /* The sum of those rows' row_digest.contents. If the distinct times equal `rows`, but their
-     * last revisions have another sum, the count gets the flag KNOWN_REVISED. */
-    uint64_t contents;
+    uint64_t reserved;
     uint64_t first, last; /* if not 0, only these records count, with all types and symbols */
     uint8_t type;         /* 0: all types and symbols */
     char symbol[KNOWN_SYMBOL_BYTES];

@@ -61,12 +61,14 @@ int http_open(struct worker *w, char error[256])
     h->reply = malloc(h->reply_bytes);
     h->exchange = calloc(w->tcp->connections_max, sizeof *h->exchange);
     h->put_events_room = malloc(PUT_EVENTS_ROOM_BYTES);
+    h->call = malloc(BATCH_EVENTS_MAX * sizeof *h->call);
     h->askers = (struct http_askers){ .ask = w->wc.ask_trades,
                                       .arg = w->wc.take_http_arg,
                                       .wake = &w->wc.link->wake };
     const int e = http_askers_open(&h->askers);
 
-    if (h->reply != NULL && h->exchange != NULL && h->put_events_room != NULL && e == 0 &&
+    if (h->reply != NULL && h->exchange != NULL && h->put_events_room != NULL && h->call != NULL &&
+        e == 0 &&
         http_reader_open(&h->reader, w->config->http.body_bytes_max,
                          w->config->pipeline.block_bytes_max) == 0)
         return 0;
@@ -82,6 +84,7 @@ void http_close(struct worker *w)
     free(w->http->reply);
     free(w->http->put_events_room);
     free(w->http->exchange);
+    free(w->http->call);
 }
 
 /* --- heads ---------------------------------------------------------------------------------- */
@@ -360,6 +363,19 @@ static void duplicates_remove(struct worker *w, const struct trade_verdict *know
     }
 }
 
+/* Gives the events without an id one that a repeat of the request gets again, if they allow it. */
+static void ids_make(struct worker *w, const struct http_exchange *x, struct tcp_request *r)
+{
+    struct call_row *row = w->http->call;
+
+    for (uint32_t i = 0; i < r->events; i++)
+        row[i] = call_row_read(w->blocks->slices[i].data, w->blocks->slices[i].bytes);
+    if (!call_ids_make(row, r->events, w->now_unix_ns, x->form.generation))
+        return;
+    r->call = row;
+    r->is_retry |= w->http->events.has_arrival_times;
+}
+
 /* Puts the events of a complete request into a block. A body may take as long as thousands of
  * events, also if it is refused, so the time counts for this turn: a microsecond as an event. */
 static bool events_admit(struct worker *w, struct connection *c, struct http_exchange *x)
@@ -421,6 +437,8 @@ static bool events_admit(struct worker *w, struct connection *c, struct http_exc
         request.parent = x->parent;
     if (x->question != NULL)
         duplicates_remove(w, http_trades_known(x), &request);
+    if (!x->is_put_events && http_notes_of(w, c)->lacks_ids)
+        ids_make(w, x, &request);
     if (!tcp_admit(w, c, &request))
         return false;
     x->fenced += request.fence != 0;

@@ -289,6 +289,7 @@ static int mapped_take(void *arg, const struct mapped *m)
         return no_room(x) - 1;
     memcpy(to, m->event, m->bytes);
     x->ret->has_arrival_times |= m->has_arrival_time;
+    x->ret->has_content_ids |= m->has_content_id;
     x->ret->notices |= m->notices;
     r->used += m->bytes;
     return event_add(x, to, m->bytes) - 1;
@@ -772,7 +773,7 @@ void http_events_read(struct http_reader *r, const struct http_form *form, const
     ret->member[0] = '\0';
     ret->kind = FORM_FAULT_OTHER;
     ret->notices = 0;
-    ret->has_arrival_times = ret->has_digest_ids = false;
+    ret->has_arrival_times = ret->has_digest_ids = ret->has_content_ids = false;
     ret->unreadable = NULL;
     r->used = 0;
     r->form.type_of = type_of;

@@ -72,6 +72,7 @@ struct http_events {
     unsigned notices;       /* of a mapping: bits of enum csv_notice */
     bool has_arrival_times; /* a mapping has given some of them the time of arrival */
     bool has_digest_ids;    /* a shipper has sent some without ids, and they have got digests */
+    bool has_content_ids;   /* a mapping has computed the ids of some from their contents */
     struct batch_walk walk; /* of an EventBatch */
     struct slice encoded;   /* that EventBatch as a whole */
     /* Of a shipper's body: the error of the first record that could not be read, or NULL. It is

@@ -64,6 +64,7 @@ struct http {
     uint64_t paid_ns;          /* then the time for refused bodies is within its share again */
     struct http_events events; /* of the body that was read last */
     bool lacks_type;           /* that body names a type that this node does not know */
+    struct call_row *call;     /* its rows, if some have no id */
     struct http_askers askers;
     bool has_asked;       /* a body has needed a question, so each turn looks at them */
     uint64_t together_ns; /* until this time, bodies of all sources share questions */

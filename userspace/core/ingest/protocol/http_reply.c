@@ -19,6 +19,8 @@
 #define ENTRY_BYTES   168u /* of an entry in `events`, without the event's own id */
 /* These two include the entries' details, which together are shorter than their receipt. */
 
+#define REPEATS_WARNING ",\"warnings\":[\"rows-repeated\"]"
+
 /* --- text ----------------------------------------------------------------------------------- */
 
 /* Of a literal, whose length the compiler knows. */
@@ -120,6 +122,20 @@ static uint8_t source_note(struct http_notes *notes, struct slice name)
     return i;
 }
 
+static void kinds_note(struct http_notes *notes, const struct slice *events, uint32_t n)
+{
+    uint64_t last_ns = 0, times = 0;
+
+    for (uint32_t i = 0; i < n; i++) {
+        const struct call_row row = call_row_read(events[i].data, events[i].bytes);
+
+        times += row.ns != last_ns;
+        last_ns = row.ns;
+        notes->kind[i] =
+            (struct http_row_kind){ (uint8_t)row.type, row.has_trade_id, 1 + times % UINT8_MAX };
+    }
+}
+
 uint32_t http_reply_prepare(const struct http_events *e, const struct slice *events,
                             uint8_t *ret_ids, struct http_notes *ret_notes)
 {
@@ -128,9 +144,18 @@ uint32_t http_reply_prepare(const struct http_events *e, const struct slice *eve
 
     assert(e->n <= BATCH_EVENTS_MAX);
     ret_notes->sources = 0;
+    ret_notes->lacks_ids = false;
+    /* A feed's trades all have trade ids or none, so the first event saves reading the others. */
+    ret_notes->has_content_ids =
+        e->has_content_ids && !call_row_read(events->data, events->bytes).has_trade_id;
+    if (ret_notes->has_content_ids) {
+        kinds_note(ret_notes, events, e->n);
+        bytes += sizeof REPEATS_WARNING + HTTP_MESSAGE_BYTES;
+    }
     for (uint32_t i = 0; i < e->n; i++) {
         struct http_event_names names = http_event_names(events[i]);
 
+        ret_notes->lacks_ids |= names.id.bytes == 0;
         if (names.id.bytes > sizeof((sluice_v1_Event *)0)->id.bytes)
             names.id.bytes = 0; /* the event will be refused */
         *ret_ids++ = (uint8_t)names.id.bytes;
@@ -374,7 +399,10 @@ static char *put_event_id(char *at, const struct http_ids *ids, const struct rec
     "the pack with the record in `archived` is frozen or lost: run sluice archive fetch"
 #define WITHDRAWN_MESSAGE                                                                          \
     "events with these ids were withdrawn: a corrected body needs a new ?generation=N"
+#define REPEATS_MESSAGE                                                                            \
+    "the duplicates have no id: if they are new, post them alone with an unused ?generation=N"
 static_assert(sizeof WITHDRAWN_MESSAGE <= HTTP_MESSAGE_BYTES &&
+                  sizeof REPEATS_MESSAGE <= HTTP_MESSAGE_BYTES &&
                   sizeof ARCHIVE_MESSAGE <= HTTP_MESSAGE_BYTES,
               "a reply has room for it");
 
@@ -412,10 +440,36 @@ static unsigned durability_of(const struct http_ids *ids, const struct receipt *
     return ids->wants_region ? sluice_v1_Durability_REGION : sluice_v1_Durability_QUORUM;
 }
 
+/* May the duplicates be new events that a mapping has given the ids of equal ones? Matched trades
+ * are known for certain, and are missing from the receipt's positions. */
+static bool has_doubtful_repeats(const struct http_ids *ids, const struct receipt *r)
+{
+    struct call_repeats repeats = { 0 };
+    struct receipt_exception e;
+    uint32_t next = 0;
+
+    if (!ids->notes->has_content_ids || r->duplicates == 0 || known_count(ids, false) > 0)
+        return false;
+    for (size_t at = 0; receipt_next_exception(r, &at, &e);) {
+        if (e.reason != REASON(DUPLICATE))
+            continue;
+        const struct http_row_kind k = ids->notes->kind[e.position];
+
+        if (e.position != next)
+            call_repeats_add(&repeats, NULL);
+        call_repeats_add(
+            &repeats,
+            &(struct call_row){ .ns = k.time, .type = k.type, .has_trade_id = k.has_trade_id });
+        next = e.position + 1;
+    }
+    return call_repeats_are_doubtful(&repeats);
+}
+
 /* Writes what follows the opening brace. */
 static char *put_receipt(char *at, const struct http_ids *ids, const struct receipt *r)
 {
-    const char *message = message_of(ids, r);
+    const bool is_doubtful = has_doubtful_repeats(ids, r);
+    const char *message = message_of(ids, r) ?: is_doubtful ? REPEATS_MESSAGE : NULL;
     struct record_name record = { 0 };
     const char *end = PUT_MEMBER(text_uint64_put(record.text, r->epoch), "-", r->index);
 
@@ -428,6 +482,9 @@ static char *put_receipt(char *at, const struct http_ids *ids, const struct rece
     at = put_durability(at, durability_of(ids, r));
     if (r->accepted + r->duplicates > 0)
         at = stpcpy(at, ids->notes->warnings);
+    if (is_doubtful)
+        at = ids->notes->warnings[0] != '\0' ? PUT(at - 1, ",\"rows-repeated\"]")
+                                             : PUT(at, REPEATS_WARNING);
     if (ids->is_shipper)
         at = stpcpy(at, ids->notes->unreadable);
     if (r->accepted > 0)

@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/protobuf/call_rows.h"
 #include "ingest/core/core.h"
 #include "ingest/protocol/http_events.h"
 #include "net/trades/known_trades.h"
@@ -38,6 +39,12 @@ struct http_notes {
     uint8_t source_of[BATCH_EVENTS_MAX];   /* by event; HTTP_SOURCES_MAX: none of those */
     char unreadable[HTTP_ERROR_BYTES_MAX]; /* the member firstUnreadable as JSON, or "" */
     char warnings[192];                    /* the same for the member warnings */
+    bool lacks_ids;                        /* some events have none */
+    bool has_content_ids;                  /* and may lack trade ids; then `kind` is set */
+    struct http_row_kind {
+        uint8_t type, has_trade_id;
+        uint8_t time; /* never 0; it differs from the last event's if their times differ */
+    } kind[BATCH_EVENTS_MAX];
 };
 
 /* The events of a request, as its answer names them: for each a byte with the length of its id, and

@@ -215,10 +215,11 @@ bool tcp_admit(struct worker *w, struct connection *c, const struct tcp_request 
     } else {
         const uint8_t usual = w->stages.arrival;
 
-        if (r->is_rated_whole) {
-            admit_flush(w); /* the decision is not for events that came before */
+        if (r->is_rated_whole || r->call != NULL)
+            admit_flush(w); /* neither is for events that came before */
+        if (r->is_rated_whole)
             w->stages.rates = (uint8_t)rates_decide(w, r->events);
-        }
+        w->stages.call = r->call;
         w->stages.arrival = r->arrival ?: usual;
         w->stages.history = c->history;
         w->stages.copies = c->copies;
@@ -231,6 +232,7 @@ bool tcp_admit(struct worker *w, struct connection *c, const struct tcp_request 
         w->stages.history = w->stages.copies = false;
         w->stages.is_retry = w->stages.extra_is_checked = false;
         w->stages.arrival = usual;
+        w->stages.call = NULL;
         w->stages.rates = RATES_DECIDE_EACH;
     }
     if (late)

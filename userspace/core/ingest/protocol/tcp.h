@@ -31,6 +31,7 @@ struct tcp_request {
     const uint8_t *parent; /* the span that it belongs to, of TRACE_PARENT_BYTES; NULL: none */
     uint64_t fence;        /* as in struct block */
     struct numbered batch;
+    const struct call_row *call; /* as in struct stages */
 };
 
 /* Puts the request into a block. Returns false if it has to come again: there is no room, and the

@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "base/crypto/event_keys.h"
+#include "base/protobuf/call_rows.h"
 #include "ingest/stages/stages.h"
 
 /* The session at the event's own time, by the calendar of its venue. Custom events have no known
@@ -54,6 +55,9 @@ static void id_assign(struct stages *s, struct event *ev)
            sizeof s->id_prefix);
     memcpy(ev->assigned_id + sizeof s->id_prefix, &counter, sizeof counter);
     static_assert(sizeof s->id_prefix + sizeof counter == ASSIGNED_ID_BYTES, "prefix, counter");
+    static_assert(CALL_ID_BYTES == ASSIGNED_ID_BYTES);
+    if (feed == NULL && s->call != NULL && s->call[ev->position].is_named)
+        memcpy(ev->assigned_id, s->call[ev->position].id, CALL_ID_BYTES);
     ev->id = (struct slice){ ev->assigned_id, ASSIGNED_ID_BYTES };
     ev->id_assigned = true;
 }

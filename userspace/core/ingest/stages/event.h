@@ -101,6 +101,7 @@ struct stages {
     uint8_t id_prefix[8]; /* of assigned ids: random at start, different in every worker */
     uint64_t id_counter;
     const struct key128 *feed_hash; /* not NULL: assigned ids follow from this hash instead */
+    const struct call_row *call;    /* not NULL: the request's rows, which may have ids for it */
     struct calendars *calendars;
     bool region_stops;       /* refuses all: the other region is out of reach for too long */
     bool region_fails;       /* events that need both regions are refused now ... */

@@ -71,8 +71,6 @@ void cover_add(struct cover *c, const struct row_fields *f, uint64_t file)
     span->first_ns = MIN(span->first_ns, f->ns);
     span->last_ns = MAX(span->last_ns, f->ns);
     span->rows++;
-    if (span->bar_ns != 0)
-        span->contents += row_digest_make(f).contents;
 }
 
 static int span_compare(const void *left, const void *right, void *all_series)
@@ -104,7 +102,6 @@ void cover_sort(struct cover *c)
             assert(joined->series == next.series);
             joined->last_ns = MAX(joined->last_ns, next.last_ns);
             joined->rows += next.rows;
-            joined->contents += next.contents;
             joined->has_ties = true;
             joined->only_amends &= next.only_amends;
         } else {

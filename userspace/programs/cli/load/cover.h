@@ -22,8 +22,7 @@ struct cover_series {
 
 struct cover_span {
     uint64_t first_ns, last_ns, rows;
-    uint64_t bar_ns;   /* the length of its first bar, or 0 */
-    uint64_t contents; /* for bars, the sum of their row_digest.contents */
+    uint64_t bar_ns; /* the length of its first bar, or 0 */
     size_t series;
     bool has_ties;    /* several of its rows may have the same time */
     bool only_amends; /* it has one time, and its rows are cancels or corrections */

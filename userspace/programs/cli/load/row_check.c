@@ -167,6 +167,13 @@ int row_check_find_digests(struct row_check *c, struct asked_row *row, size_t n,
     return groups_ask(c, ROWS_FIND, row, waiting, by_symbol);
 }
 
+int row_check_find_revised(struct row_check *c, struct asked_row *row, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        row[i].source_hash = XXH3_64bits(row[i].source.at, row[i].source.n);
+    return groups_ask(c, ROWS_FIND_REVISED, row, n, is_sorted_by_symbol(row, n));
+}
+
 int row_check_find(struct row_check *c, enum rows_kind kind, const struct row_fields *row, size_t n,
                    struct row_verdict *ret)
 {
@@ -259,15 +266,13 @@ static int source_count(struct row_check *c, const struct cover *cover, const ch
                                               .last_ns = span->last_ns,
                                               .bar_ns = wants_surplus ? span->bar_ns : 0,
                                               .rows = wants_surplus ? span->rows : 0,
-                                              .contents = span->contents,
                                               .type = cover->series[span->series].type };
             strcpy(q.span[q.n++].symbol, cover->series[span->series].symbol);
         }
         e = q.n > 0 ? row_check_ask(c, source, &q) : 0;
         for (size_t i = 0; e == 0 && i < q.n; i++) {
-            const uint64_t events = c->known.events[i] & ~KNOWN_REVISED;
+            const uint64_t events = c->known.events[i] & KNOWN_COUNT_MASK;
 
-            c->is_revised |= events != c->known.events[i];
             *sum += events - MIN(events, q.span[i].rows);
         }
     }

@@ -22,7 +22,6 @@ struct row_check {
         char symbol[KNOWN_SYMBOL_BYTES]; /* "": of any symbol */
         uint64_t from_ns, to_ns;
     } empty;
-    bool is_revised;         /* row_check_surplus() has found a later revision of a bar */
     struct rows_known known; /* the last answer */
 };
 
@@ -43,6 +42,8 @@ int row_check_find(struct row_check *c, enum rows_kind kind, const struct row_fi
 /* The same with ROWS_FIND for up to KNOWN_ROWS_MAX rows, whose array it overwrites. With by_symbol,
  * each question has so few symbols that it can name them. */
 int row_check_find_digests(struct row_check *c, struct asked_row *row, size_t n, bool by_symbol);
+/* The same with ROWS_FIND_REVISED. */
+int row_check_find_revised(struct row_check *c, struct asked_row *row, size_t n);
 /* Returns the highest withdrawn record in the source of a row that has been checked, or 0. */
 uint64_t row_check_withdrawn_last(const struct row_check *c, const struct row_fields *row);
 /* Counts the visible events of a sorted cover, or if `source` is not NULL, those of the same

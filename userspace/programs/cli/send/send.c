@@ -209,6 +209,9 @@ static const struct flag flags[] = {
     { "allow-missing-ids", NULL, FLAG_BOOL(allow_missing_ids),
       "send events without an id: Sluice assigns one, and cannot recognise\n"
       "the event when it comes again" },
+    { "overlap", NULL, FLAG_BOOL(overlaps),
+      "rows without an id that equal stored ones are duplicates, even\n"
+      "at the edge of a file" },
     { "history", NULL, FLAG_BOOL(history),
       "accept events of any time since 1971, regardless of the setting\n"
       "skew.past_ms. Needs an admin's certificate, or without TLS the node's\n"
@@ -557,6 +560,7 @@ static int run(const struct send_options *o)
 
         r->end_ns = clock_monotonic_ns();
         send_load_end(r->load);
+        send_compare_file_end(r); /* of a run that has stopped within a file */
         send_run_note(r);
         if (rc == 0 && finish == 0 && !o->replaces)
             send_compare_end(r);

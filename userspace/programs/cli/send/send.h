@@ -151,6 +151,7 @@ struct send_options {
     double connect_timeout_s, give_up_s, wait_s, retry_s;
     bool limits_connecting; /* the user has set the time, so it holds for all addresses together */
     bool is_retry_given;
+    bool overlaps;
     bool outlasts, retries_on; /* give_up_s, and retry_s, count only from the end of a pipe */
     int durability;            /* enum sluice_durability; TCP */
 };
@@ -668,6 +669,8 @@ int send_compare_batch(struct send_run *r);
 void send_compare_early(struct send_run *r);
 /* Sets load->other_rows, after the last receipt of a plain send. */
 void send_compare_end(struct send_run *r);
+/* Reports the open file's doubtful duplicates. No batch may be in flight. */
+void send_compare_file_end(struct send_run *r);
 
 /* --- send_replace*.c; an int is 0, or an exit code after a message on stderr --- */
 /* Returns the rest of a sentence that says why this input cannot be replaced, or NULL. */

@@ -17,6 +17,7 @@
 
 #define COUNT_MS_MAX 15000u /* the rows are stored by then, so the count is not worth a long wait */
 #define EARLY_ROWS   20000u /* a load with more rows asks early whether its time is new */
+#define BARS_WAITING 16000u /* repeated ones, until the node is asked about their revisions */
 #define MAY_DOUBLE   "warning: rows that are stored under other ids may now count twice: "
 
 struct send_compare *send_compare_open(struct send_run *r)
@@ -87,6 +88,8 @@ int send_compare_batch(struct send_run *r)
     struct send_compare *c = r->compare;
 
     r->batch->verdict = NULL;
+    if (c != NULL && r->replace == NULL && r->load->can_compare)
+        repeats_ask(&r->load->repeats, c->check.via, BARS_WAITING);
     if (c != NULL && c->check.via->question.sources_count > 0) {
         memcpy(c->searched.sources, c->check.via->question.sources, sizeof c->searched.sources);
         c->searched.sources_count = c->check.via->question.sources_count;
@@ -113,6 +116,14 @@ int send_compare_batch(struct send_run *r)
             r->batch->verdict = c->verdict;
     }
     return e;
+}
+
+void send_compare_file_end(struct send_run *r)
+{
+    if (r->compare != NULL)
+        repeats_file_end(&r->load->repeats, r->events.path,
+                         r->options->overlaps || r->tcp->totals.twins > 0 ||
+                             r->load->file[r->load->open_file].has_grown);
 }
 
 /* --- the cover -------------------------------------------------------------------------------- */
@@ -219,6 +230,8 @@ void send_compare_end(struct send_run *r)
     const struct send_options *o = r->options;
     struct send_compare *c = r->compare;
 
+    if (c != NULL && r->load->can_compare && !send_is_interrupted())
+        repeats_ask(&r->load->repeats, c->check.via, 1);
     if (c == NULL || !r->load->can_compare || !r->ended || o->from_line > 1 || o->count > 0 ||
         send_is_interrupted() || send_load_is_refused(r->load))
         return;
@@ -235,7 +248,6 @@ void send_compare_end(struct send_run *r)
     const int e = row_check_surplus(&c->check, &c->cover, first - (first > 0), &r->load->other_rows)
                       ?: surplus_correct(r);
 
-    r->load->is_revised = c->check.is_revised;
     if (e < 0 && e != -EACCES)
         send_error(0, "warning: cannot check for other rows of these symbols and times: %s",
                    c->check.via->error);

@@ -275,6 +275,9 @@ static const sluice_v1_Load *loads_take(struct guard *g, int fd)
     for (const sluice_v1_Load *load = loads; load < end; load++) {
         const enum kinship kinship = reading_kinship(&g->reading, load);
 
+        l->file[g->file].has_grown |= load->path == g->reading.load.path &&
+                                      load->rows < g->reading.load.rows &&
+                                      reading_begins_like(&g->reading, load);
         if (l->options->replaces && load->path == g->reading.load.path && load->part > 0) {
             if (!ALLOC_GROW(l->path, l->path_room, l->paths + 1))
                 exit(send_error(SEND_SOME_REFUSED, "no memory"));

@@ -33,6 +33,7 @@ struct send_load *send_load_open(const struct send_events *e)
     l->can_compare = sluice_compares_rows(e->tcp->client);
     l->file = cli_alloc((e->options->files_n + 1) * sizeof *l->file);
     pthread_mutex_init(&l->mutex, NULL);
+    pthread_mutex_init(&l->repeats.mutex, NULL);
     return l;
 }
 
@@ -41,6 +42,7 @@ void send_load_close(struct send_load *l)
     if (l == NULL)
         return;
     pthread_mutex_destroy(&l->mutex);
+    repeats_fini(&l->repeats);
     free(l->range);
     free(l->path);
     free(l->unsent);

@@ -23,6 +23,7 @@
 #include <pthread.h>
 
 #include "cli/load/reading.h"
+#include "cli/load/repeats.h"
 #include "cli/send/send.h"
 #include "proto/admin.pb.h"
 
@@ -65,6 +66,7 @@ struct load_source {
 
 struct load_file {
     sluice_v1_Load record; /* as in its ranges */
+    bool has_grown;        /* an earlier load from its path had its first rows */
     bool has_stored;       /* this run has stored events of it */
     bool is_announced; /* the cluster has been told that its load begins, and not that it ends */
     size_t noted_begin, noted_end; /* the places of earlier runs' ranges in send_load.range */
@@ -98,7 +100,7 @@ struct send_load {
 
     bool can_compare;    /* the node answers questions about rows */
     uint64_t other_rows; /* the cover has at least so many events that the files lack */
-    bool is_revised;     /* queries show later revisions in place of some of the files' bars */
+    struct repeats repeats;
 
     _Atomic bool is_refused; /* an event was refused as WITHDRAWN, or one of the next two is set */
     bool cannot_resume;      /* see send_load_refuse_resume() */

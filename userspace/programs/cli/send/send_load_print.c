@@ -450,11 +450,15 @@ void send_load_print_replacement(const struct send_load *l)
                    "warning: the cluster has at least %ju other event%s with the source, symbols "
                    "and times of this load, and queries count both",
                    (uintmax_t)l->other_rows, l->other_rows == 1 ? "" : "s");
-    if (l->is_revised)
-        send_error(0, "warning: some bars of this load have been revised by a later load, and "
-                      "queries show those revisions");
+    if (l->repeats.revised_bars > 0)
+        send_error(
+            0,
+            "%ju of these bars did not take effect: they were stored before, and queries show "
+            "later revisions with other values. To restore them, send their file again with "
+            "--generation %ju, or with --replace if it also has other events than bars",
+            (uintmax_t)l->repeats.revised_bars, (uintmax_t)(l->options->generation ?: 1) + 1);
     if (!l->is_refused) {
-        if (l->other_rows > 0 || l->is_revised)
+        if (l->other_rows > 0)
             replace_print(
                 l, "if this load corrects those events, and they belong to no neighbouring file");
     } else if (can_replace(l) || l->has_foreign) {

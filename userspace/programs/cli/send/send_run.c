@@ -263,6 +263,7 @@ static int file_end(struct send_run *r)
 
     if (rc == 0 && !send_is_interrupted())
         send_load_file_end(r->load, true);
+    send_compare_file_end(r);
     send_resume_save(&r->resume, stored, stored == r->ordinal && r->file_bad == 0);
     return rc;
 }
@@ -349,6 +350,7 @@ static int pace(struct send_run *r, uint64_t sent)
 static int batch_send(struct send_run *r)
 {
     send_compare_early(r);
+    r->load->repeats.has_mapping = r->events.mapping != NULL;
     const int rc = send_guard_pipe(r) ?: send_compare_batch(r);
 
     if (rc == 0)

@@ -325,7 +325,7 @@ int send_summary(struct send_run *r, int rc)
         return SEND_INTERRUPTED;
     if (rc)
         return rc;
-    if (t.lines_bad)
+    if (t.lines_bad || (r->load && (r->load->repeats.has_doubt || r->load->repeats.revised_bars)))
         return SEND_BAD_INPUT;
     /* Generated events that were not sent when the user stopped the run are no loss. */
     if (t.unsent && !is_whole(r, &t))

@@ -107,6 +107,8 @@ static void receipt_count(struct send_tcp *t, const struct sluice_receipt *r)
 
     if (t->load)
         send_load_receipt(t->load, p, r);
+    if (p->events)
+        repeats_add(&t->load->repeats, p->events, r);
     pthread_mutex_lock(&t->mutex);
     TAILQ_REMOVE(&t->in_flight, p, link);
     if (r->status == 0) {
@@ -426,9 +428,11 @@ static struct pending *pending_make(struct send_tcp *t, const struct send_batch 
                                     size_t n)
 {
     const bool is_checked = t->is_checked || batch->verdict != NULL;
+    const bool is_judged = t->load && t->load->via && t->load->can_compare && !t->options->replaces;
     size_t ids = t->receipts ? n : 0;
     struct pending *p =
-        malloc(sizeof(*p) + ids * sizeof(p->id[0]) + n * (sizeof *p->source + sizeof *p->scaled));
+        malloc(sizeof(*p) + ids * sizeof(p->id[0]) + n * (sizeof *p->source + sizeof *p->scaled) +
+               is_judged * (n * sizeof(uint32_t) + batch->bytes));
     struct checked *c =
         is_checked ? calloc(1, sizeof *c + n * sizeof *c->event + batch->bytes) : NULL;
 
@@ -447,6 +451,9 @@ static struct pending *pending_make(struct send_tcp *t, const struct send_batch 
     }
     p->source = (uint8_t *)(p->id + ids);
     p->scaled = (bool *)(p->source + n);
+    p->events = is_judged ? (uint8_t *)(p->scaled + n) : NULL;
+    if (is_judged)
+        repeats_pack(p->events, batch->event + from, batch->event_bytes + from, n);
     p->checked = c;
     p->due_ns = batch->due_ns;
     p->place = batch->place;

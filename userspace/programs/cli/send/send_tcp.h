@@ -39,6 +39,7 @@ struct pending {
     /* These two have n elements, which are stored after id[]. */
     uint8_t *source; /* as send_load_sources() numbers them */
     bool *scaled;
+    uint8_t *events; /* of repeats_pack(); NULL: they are not judged */
     struct {
         uint8_t bytes;
         uint8_t data[SEND_ID_BYTES_MAX];

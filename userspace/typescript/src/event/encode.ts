@@ -1,5 +1,5 @@
 // Serializes an event, and fixes its id and time. Limits and ranges are left to the node, which names its reason.
-import { randomUUID } from 'node:crypto';
+import { hash, randomUUID } from 'node:crypto';
 import { Reader } from 'protobufjs/minimal.js';
 import { DataError } from '../errors.js';
 import { pb } from '../protobuf.js';
@@ -54,16 +54,29 @@ export function hasOwnType(event: Span): boolean {
 
 /** Returns the id. All checks come before the first write. */
 function writeObject(event: EventInput, type: number, slabs: SlabWriter): string {
-  const given = event.id ?? randomUUID();
+  const message = eventMessage(event, type);
+  const mayRecur = event.timestamp == null || !(message.trade?.tradeId || message.trade?.cancels);
+  const given = event.id ?? (mayRecur ? randomUUID() : makeId(pb.Event.encode(message).finish()));
   const id = typeof given === 'string' ? given : values.formatId(values.bytes(given, 'id'));
   if (id === '') throw new DataError('id is empty; leave it out to get a random id');
   const parsedId = values.parseId(id);
-  const message = eventMessage(event, type);
   // The generated code takes an id only as bytes, which would cost an allocation.
   const writer = pb.Event.encode(message, slabs.begin()).uint32(ID_TAG);
   if (typeof parsedId === 'string') writer.string(parsedId);
   else writer.bytes(parsedId);
   return id;
+}
+
+/** A trade with a trade id gets the same id whenever it is sent. Other events may be equal by chance. */
+function makeId(event: Uint8Array): string {
+  try {
+    const { trade } = pb.Event.decode(event);
+    const ids = [trade?.tradeId, trade?.cancels?.map((id) => Buffer.from(id)).join('')];
+    if (ids.some((id) => id && id !== '0')) return hash('sha256', event, 'hex').slice(0, 32);
+  } catch {
+    // A node refuses a malformed event, and gives the reason.
+  }
+  return randomUUID();
 }
 
 function eventMessage(event: EventInput, type: number): pb.IEvent {
@@ -124,7 +137,7 @@ function encodeExtra(event: EventInput, type: number): Uint8Array | undefined {
   return pb.Extra.encode({ json: json?.trimStart(), envelope, isWhole, timestampAssigned, type: name }).finish();
 }
 
-/** Returns the id, which is random if the event has none. */
+/** Returns the id, which it makes if the event has none. */
 function writeSerialized(event: Uint8Array, slabs: SlabWriter): string {
   const writer = slabs.begin();
   const field = findId(event);
@@ -133,7 +146,7 @@ function writeSerialized(event: Uint8Array, slabs: SlabWriter): string {
     return field?.id ?? '';
   }
   // The new id replaces an empty field, because a node refuses a field that occurs twice.
-  const id = randomUUID();
+  const id = makeId(event);
   writer.raw(event.subarray(0, field.start)).uint32(ID_TAG).string(id).raw(event.subarray(field.end));
   return id;
 }

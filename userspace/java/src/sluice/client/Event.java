@@ -117,8 +117,9 @@ public class Event {
         }
 
         /**
-         * Sets the id, which must be unique within the source. By default, each built event gets a random id. The
-         * prefixes {@code hex:}, {@code base64:} and {@code text:} select an encoding, and are not part of the id.
+         * Sets the id, which must be unique within the source. By default, each built event gets a random id, but
+         * a trade with a trade id and a time gets one from its contents. The prefixes {@code hex:}, {@code base64:}
+         * and {@code text:} select an encoding, and are not part of the id.
          */
         public B id(String value) {
             return setId(Ids.parse(value));
@@ -162,8 +163,11 @@ public class Event {
         }
 
         EventProto.Event finish() {
-            return message.setId(id.isEmpty() ? EventBytes.randomId() : id)
-                .setTimestampNs(Values.nanos(time == null ? Instant.now() : time)).build();
+            message.setId(id).setTimestampNs(Values.nanos(time == null ? Instant.now() : time));
+            if (id.isEmpty()) {
+                message.setId(time == null ? EventBytes.randomId() : EventBytes.makeId(message.build()));
+            }
+            return message.build();
         }
 
         @SuppressWarnings("unchecked")

@@ -86,7 +86,7 @@ public final class SluiceProducer implements AutoCloseable {
         return enqueue(event.toByteArray(), null, maxBlockNs);
     }
 
-    /** Like {@link #send(Event)}, for a serialized {@code sluice.v1.Event}. Adds a random id if the event has none. */
+    /** Like {@link #send(Event)}, for a serialized {@code sluice.v1.Event}. Adds an id if the event has none. */
     public CompletableFuture<Receipt> send(byte[] event) {
         return enqueue(EventBytes.withId(event), null, maxBlockNs);
     }

@@ -84,7 +84,7 @@ public final class UdpSender implements AutoCloseable {
         append(event.toByteArray());
     }
 
-    /** Like {@link #send(Event)}, for a serialized {@code sluice.v1.Event}. Adds a random id if the event has none. */
+    /** Like {@link #send(Event)}, for a serialized {@code sluice.v1.Event}. Adds an id if the event has none. */
     public void send(byte[] event) {
         append(EventBytes.withId(event));
     }

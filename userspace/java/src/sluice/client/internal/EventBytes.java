@@ -5,8 +5,11 @@ import com.google.protobuf.InvalidProtocolBufferException;
 import com.google.protobuf.UnsafeByteOperations;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.security.MessageDigest;
+import java.security.NoSuchAlgorithmException;
 import java.security.SecureRandom;
 import java.util.Base64;
+import java.util.stream.Stream;
 
 /** Operations on serialized events. */
 public final class EventBytes {
@@ -28,12 +31,27 @@ public final class EventBytes {
         return UnsafeByteOperations.unsafeWrap(Base64.getEncoder().encode(id));
     }
 
-    /** Copies an event, and appends a random id if it has none. */
+    /** A trade with a trade id gets the same id whenever it is sent. Other events may be equal by chance. */
+    public static ByteString makeId(EventProto.Event event) {
+        if (Stream.of(event.getTrade().getTradeId(), event.getTrade().getCancels()).allMatch(
+            id -> id.isEmpty() || id.equals("0"))) {
+            return randomId();
+        }
+        try {
+            byte[] digest = MessageDigest.getInstance("SHA-256").digest(event.toByteArray());
+            return ByteString.copyFrom(Base64.getEncoder().encode(digest), 0, RANDOM_ID_BYTES / 3 * 4);
+        } catch (NoSuchAlgorithmException e) {
+            throw new AssertionError("every JVM has SHA-256", e);
+        }
+    }
+
+    /** Copies an event, and appends an id if it has none. */
     public static byte[] withId(byte[] event) {
         ByteString bytes = UnsafeByteOperations.unsafeWrap(event);
         try {
             if (Fields.get(bytes, EventProto.Event.ID_FIELD_NUMBER).isEmpty()) {
-                bytes = bytes.concat(EventProto.Event.newBuilder().setId(randomId()).build().toByteString());
+                ByteString id = makeId(parseStored(bytes));
+                bytes = bytes.concat(EventProto.Event.newBuilder().setId(id).build().toByteString());
             }
         } catch (IOException expected) {
             // The node refuses a malformed event, and gives the reason.
