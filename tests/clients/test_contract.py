@@ -145,6 +145,24 @@ def test_a_lost_datagram_is_a_gap_without_a_setting(programs: Programs, node: No
     programs.run(scenario, without=("c", "python"))
 
 
+def test_a_producer_is_tracked_while_it_is_quiet_and_until_its_end(programs: Programs, node: Node) -> None:
+    def scenario(p: Program) -> None:
+        def runs() -> list[Json]:
+            return [run for run in node.json("gaps", "--runs")["runs"] if run.get("sources") == [event["source"]]]
+
+        p.open_producer(addresses=addresses(node))
+        [event] = p.trades(1)
+        p.send([event])
+        [first], began = runs(), time.time()
+        if p.language == "python":  # the adapter uses send_async, which has no heartbeats
+            wait_until(lambda: p.send(p.trades(1)) and time.time() > began + 2, "the run is no longer brief")
+        wait_until(lambda: runs()[0]["heard"] != first["heard"], "a heartbeat is in the log")
+        assert "ended" not in runs()[0]
+        p.close(p.producer)
+        wait_until(lambda: runs()[0].get("ended"), "the end is in the log")
+    programs.run(scenario)
+
+
 def test_a_consumer_resumes_after_the_position_of_a_batch(programs: Programs, node: Node) -> None:
     """The batch ends within a frame, except in libsluice, which passes on whole frames."""
     def scenario(p: Program) -> None:

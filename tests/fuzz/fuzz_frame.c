@@ -77,7 +77,6 @@ static void client_body(const struct frame *f)
     struct frame_batch batch;
     struct batch_walk walk;
     sluice_v1_Ack ack;
-    uint64_t nonce;
 
     switch (f->kind) {
     case CLIENT_HELLO:
@@ -99,7 +98,7 @@ static void client_body(const struct frame *f)
         break;
     default:
         assert(f->kind == CLIENT_PING);
-        frame_get_ping(&nonce, f);
+        frame_get_ping(&(sluice_v1_Ping){ .nonce = 0 }, f);
     }
 }
 

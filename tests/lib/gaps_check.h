@@ -28,7 +28,8 @@ static inline void gaps_check(const struct cluster_gaps *g)
             const sluice_v1_Gap *gap = &g->gap[at];
 
             assert(least <= gap->first && gap->first <= gap->last &&
-                   gap->last < run->highest + is_stream);
+                   (gap->last < run->highest ||
+                    (gap->last == run->highest && (is_stream || run->is_client))));
             assert(gap->missing > 0 && gap->missing - 1 <= gap->last - gap->first);
             least = gap->last + 1;
             batches += gap->missing;
@@ -36,6 +37,13 @@ static inline void gaps_check(const struct cluster_gaps *g)
         streams += is_stream;
         assert((is_stream && batches == 0) || batches - 1 <= run->highest - run->lowest);
     }
+    for (uint32_t i = 1; i < g->sources; i++)
+        assert(g->source[i - 1].run_id <= g->source[i].run_id);
+    for (const sluice_v1_Span *s = g->span; s < g->span + g->spans; s++)
+        assert(s->from_ns <= s->to_ns &&
+               (s == g->span || s[-1].to_ns < s->from_ns || s[-1].kind != s->kind ||
+                s[-1].type != s->type || strcmp(s[-1].source, s->source) != 0 ||
+                strcmp(s[-1].symbol, s->symbol) != 0));
     assert(gaps == g->n && streams == g->counts.streams);
     assert(streams <= cluster_streams_limit(g) + (g->is_wide ? CLUSTER_MARKERS_MAX : 0));
 }

@@ -512,7 +512,7 @@ def gaps(target: str) -> None:
     wait_until(lambda: has_pack(node), "a pack")
     send_numbered(node, 12)
     wait_until(lambda: gaps_of(node)["open"] == [[2, 2], [4, 4], [10, 11]], "a third gap")
-    expected = {**contents(node), "gaps": gaps_of(node)}
+    expected = {**contents(node), "gaps": gaps_of(node), "sources": node.json("gaps", "--runs")["runs"][0]["sources"]}
     node.kill()
     pack("gaps", home, expected, target)
 

@@ -137,8 +137,8 @@ const tests = {
     await page.getByRole('link', { name: 'Previous day' }).click()
     await sees('.lane', /^kraken 4 events1 open gap/)
     assert.deepEqual(await fields(), [DATE, at(24 * 60).slice(0, 10)])
-    assert.deepEqual(await verdicts(), ['kraken 4 events1 open gap, may lack events in 1 gap', 'nasdaq 1,720 eventsmay lack events in 1 gap',
-      'vendor 60 eventsmay lack events in 1 gap', 'producer gateway-a1 accepted gap'])
+    assert.deepEqual(await verdicts(), ['kraken 4 events1 open gap', 'nasdaq 1,720 eventsmay lack events in 1 gap',
+      'vendor 60 eventsnot tracked by source', 'producer gateway-a1 accepted gap'])
     assert.deepEqual(await marked(lane('gateway-a'), -14 * 60, 10 * 60), LOST.toReversed())
     assert.deepEqual((await texts('[data-name=State]')).map(text => text.split(' ')[0]), ['open', 'accepted', 'filled'])
     await fits('timelines')
@@ -265,7 +265,7 @@ const tests = {
     await other.locator('#events td', { hasText: 'the-newest' }).waitFor()
     await other.close()
   },
-  async "a producer's batches vouch for no source, its gaps concern all, and the worst kind is on top"() {
+  async "a producer's batches vouch for no source, its gaps concern its own, and the worst kind is on top"() {
     node = await Node.make('sources')
     const sources = ['one', 'three', 'two'], range = { from: at(0), to: at(10) }
     await node.cli('config', 'set', 'gaps.wait_ms', '10')
@@ -275,7 +275,7 @@ const tests = {
     await sendMinute(5, { sources })
     await page.goto(node.url)
     await open('gaps', range)
-    assert.deepEqual(await texts('.lane:has(b) .note'), [...Array(4).fill('may lack events in 2 gaps'), '2 open gaps'])
+    assert.deepEqual(await texts('.lane:has(b) .note'), [...Array(3).fill('may lack events in 2 gaps'), 'not tracked by source', '2 open gaps'])
     assert.deepEqual(await lane('gateway-a').locator('.mark').evaluateAll(marks => marks.map(mark => mark.classList[1])), ['filled', 'open', 'open'])
     await fits('producers')
     for (const minute of [3, 4, 6, 7]) await sendMinute(minute, { sources })

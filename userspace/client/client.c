@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/random.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -612,10 +613,12 @@ static int start_thread(struct sluice_client *c)
     return rc;
 }
 
+enum purpose { FOR_OTHER, FOR_COPIES, FOR_FEED };
+
 /* Owns `reading`, which is NULL for a client that sends. `member` may be NULL. */
 static int client_open(struct sluice_client **ret, const struct sluice_options *options,
                        struct reading *reading, const struct sluice_member *member,
-                       const char *format, sluice_held_fn on_held, bool copies)
+                       const char *format, sluice_held_fn on_held, enum purpose purpose)
 {
     struct sluice_client *c = calloc(1, sizeof(*c));
     int rc;
@@ -627,7 +630,9 @@ static int client_open(struct sluice_client **ret, const struct sluice_options *
     c->reading = reading;
     c->format = format;
     c->on_held = on_held;
-    c->copies = copies;
+    c->copies = purpose == FOR_COPIES;
+    if (purpose == FOR_FEED && getrandom(&c->run, sizeof c->run, 0) > 0)
+        c->run >>= 2;
     pthread_mutex_init(&c->mutex, NULL);
     c->connection.fd = -1;
     c->wake_fd = -1;
@@ -669,7 +674,7 @@ int sluice_open(struct sluice_client **ret, const struct sluice_options *options
 
     if (rc < 0)
         return rc;
-    rc = client_open(ret, options, NULL, NULL, NULL, NULL, false);
+    rc = client_open(ret, options, NULL, NULL, NULL, NULL, options->history ? FOR_OTHER : FOR_FEED);
     if (rc < 0)
         sluice_ending_close(0);
     else
@@ -680,18 +685,24 @@ int sluice_open(struct sluice_client **ret, const struct sluice_options *options
 int sluice_open_for_format(struct sluice_client **ret, const struct sluice_options *options,
                            const char *name)
 {
-    return client_open(ret, options, NULL, NULL, name, NULL, false);
+    return client_open(ret, options, NULL, NULL, name, NULL, FOR_OTHER);
+}
+
+int sluice_open_for_feed(struct sluice_client **ret, const struct sluice_options *options,
+                         const char *name)
+{
+    return client_open(ret, options, NULL, NULL, name, NULL, FOR_FEED);
 }
 
 int sluice_open_for_copies(struct sluice_client **ret, const struct sluice_options *options)
 {
-    return client_open(ret, options, NULL, NULL, NULL, NULL, true);
+    return client_open(ret, options, NULL, NULL, NULL, NULL, FOR_COPIES);
 }
 
 int sluice_open_for_held(struct sluice_client **ret, const struct sluice_options *options,
                          sluice_held_fn on_held)
 {
-    return client_open(ret, options, NULL, NULL, NULL, on_held, false);
+    return client_open(ret, options, NULL, NULL, NULL, on_held, FOR_OTHER);
 }
 
 size_t sluice_batch_bytes_max(struct sluice_client *c)
@@ -729,7 +740,7 @@ int sluice_ask_trades(struct sluice_client **ret, const struct sluice_options *o
     int rc = how->on_events && how->on_reading ? reading_check(options, how, NULL) : -EINVAL;
 
     rc = rc ?: reading_new(&reading, how, q, on_refusal);
-    return rc < 0 ? rc : client_open(ret, options, reading, NULL, NULL, NULL, false);
+    return rc < 0 ? rc : client_open(ret, options, reading, NULL, NULL, NULL, FOR_OTHER);
 }
 
 int sluice_join(struct sluice_client **ret, const struct sluice_options *options,
@@ -749,7 +760,7 @@ int sluice_join(struct sluice_client **ret, const struct sluice_options *options
     const int rc =
         reading_check(options, &s, m->member_name) ?: reading_new(&reading, &s, NULL, NULL);
 
-    return rc ?: client_open(ret, options, reading, m, NULL, NULL, false);
+    return rc ?: client_open(ret, options, reading, m, NULL, NULL, FOR_OTHER);
 }
 
 /* Waits for the last receipts, unless the program has just stopped waiting for them. */

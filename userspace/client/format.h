@@ -12,6 +12,9 @@
  * sluice_close() does not wait. The name is borrowed until sluice_close(), and may be NULL. */
 int sluice_open_for_format(struct sluice_client **ret, const struct sluice_options *options,
                            const char *name);
+/* The same for a live feed, which the nodes track, as they do a client of sluice_open(). */
+int sluice_open_for_feed(struct sluice_client **ret, const struct sluice_options *options,
+                         const char *name);
 /* The same for events that were stored before: see Hello.copies in wire.proto. */
 int sluice_open_for_copies(struct sluice_client **ret, const struct sluice_options *options);
 /* Learns that a batch has its place in the log, and only waits for the other region (Held in

@@ -143,6 +143,7 @@ struct sluice_client {
     struct membership *group; /* NULL: it is no member of a group */
 
     /* Does not change after sluice_open(). */
+    uint64_t run;     /* Hello.run; 0: it is not tracked */
     bool is_watched;  /* by ending.h */
     bool assigns_ids; /* ids.h; sluice_retry_on() does not set it, so a feed keeps `idAssigned` */
     struct sluice_options options;
@@ -216,6 +217,7 @@ struct sluice_client {
     _Atomic uint64_t withdrawn_last; /* of the last welcome */
     uint64_t stray_ns; /* since when no server could take anything; 0: the last one did */
     uint64_t random;
+    uint64_t stored;                   /* Hello.stored */
     char failure[CLIENT_SENTENCE_MAX]; /* a member's last reason to end a connection */
     /* A welcome resets these two to 0. */
     _Atomic uint64_t refused_attempts; /* failed connections since credentials were first refused */

@@ -213,6 +213,8 @@ static int receipt_take(struct sluice_client *c, const struct frame *f)
             : receipt.stored && !stored_place(c->outcome, r->events, &receipt))
         return nonsense(c, "a receipt");
 
+    if (receipt.accepted > 0 && r->number > c->stored)
+        c->stored = r->number;
     retry_stray(c, r);
     for (uint32_t i = 0; receipt.refused > 0 && i < r->events; i++) {
         if (c->outcome[i].reason != sluice_v1_Reason_TRADES_UNCHECKED)

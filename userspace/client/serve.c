@@ -196,15 +196,38 @@ static int serve_write(struct sluice_client *c)
     }
 }
 
-static void ping_start(struct sluice_client *c)
+/* What a ping says of the run, if no batch waits for its receipt. */
+static sluice_v1_Ping_Presence presence(struct sluice_client *c, sluice_v1_Ping_Presence if_idle)
+{
+    pthread_mutex_lock(&c->mutex);
+    const bool is_idle = c->run != 0 && c->stored != 0 && c->requests == 0;
+
+    pthread_mutex_unlock(&c->mutex);
+    return is_idle ? if_idle : sluice_v1_Ping_Presence_BUSY;
+}
+
+static void ping_start(struct sluice_client *c, sluice_v1_Ping_Presence says)
 {
     struct connection *conn = &c->connection;
-    ssize_t bytes = frame_put_ping(conn->control, sizeof(conn->control), ++conn->ping_nonce);
+    const sluice_v1_Ping ping = { .nonce = ++conn->ping_nonce, .presence = says };
+    ssize_t bytes = frame_put_ping(conn->control, sizeof(conn->control), &ping);
 
     assert(bytes > 0 && conn->control_bytes == 0 && conn->offset == 0);
     conn->control_bytes = (size_t)bytes;
     conn->ping_waits = true;
     conn->ping_ns = clock_monotonic_ns();
+}
+
+/* Tells the node of a clean end, without waiting. */
+static int sender_leave(struct sluice_client *c)
+{
+    const sluice_v1_Ping_Presence says = presence(c, sluice_v1_Ping_Presence_ENDS);
+
+    if (says == sluice_v1_Ping_Presence_ENDS && control_write(&c->connection) == 0) {
+        ping_start(c, says);
+        (void)control_write(&c->connection);
+    }
+    return -ECANCELED;
 }
 
 static bool node_has_closed(const struct connection *conn)
@@ -477,7 +500,7 @@ int serve_run(struct sluice_client *c)
         int revents = client_poll(c, conn->fd, events, next_ns);
 
         if (client_is_closing(c))
-            return -ECANCELED;
+            return sender_leave(c);
         if (revents & ~POLLOUT)
             rc = serve_read(c);
         else if (!revents && clock_monotonic_ns() >= deadline_ns) {
@@ -485,7 +508,7 @@ int serve_run(struct sluice_client *c)
                 continue; /* a request was queued meanwhile */
             if (waits)
                 return lost(c, -ETIMEDOUT, "has not answered in time");
-            ping_start(c);
+            ping_start(c, presence(c, sluice_v1_Ping_Presence_IDLE));
         }
     }
     return rc;
@@ -555,6 +578,8 @@ int serve_greet(struct sluice_client *c, uint64_t deadline_ns)
     strcpy(hello.producer, c->producer);
     hello.types_wanted = true;
     hello.copies = c->copies;
+    hello.run = c->run;
+    hello.stored = c->run != 0 ? c->stored : 0;
     hello.held_wanted = c->on_held != NULL;
     snprintf(hello.format, sizeof(hello.format), "%s", c->format ? c->format : "");
     hello.token.size = (pb_size_t)c->options.token_bytes;

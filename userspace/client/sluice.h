@@ -129,7 +129,7 @@ typedef void (*sluice_state_fn)(void *arg, int connected, const char *sentence);
 
 struct sluice_options {
     const char *addresses;       /* "host:port[,...]"; IPv6 in brackets; default 127.0.0.1:7400 */
-    const char *producer;        /* at most 64 bytes; may be NULL */
+    const char *producer;        /* its name in `sluice gaps`, at most 64 bytes; may be NULL */
     const uint8_t *token;        /* may be NULL */
     size_t token_bytes;          /* at most 8192 */
     const char *ca, *cert, *key; /* PEM files, as `sluice cert` makes them: all three, or no TLS */

@@ -327,7 +327,7 @@ def test_many_names():
     steady = Producer("feed-steady")
     steady.tcp(node, *range(1, 100))
     with node.stream() as s:
-        s.send(b"".join(client_frame(2, number_field(1, 1) + field(2, Producer("feed-%d" % i).batch(1, i % 2)))
+        s.send(b"".join(client_frame(2, number_field(1, 1) + field(2, Producer("feed-%d" % i).batch(1, events=0)))
                         for i in range(1500)))
         for _ in range(1500):
             s.receipt()

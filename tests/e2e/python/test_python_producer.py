@@ -326,3 +326,17 @@ def test_a_forked_child_leaves_the_parents_block_without_an_error():
     done = subprocess.run([sys.executable, "-B", "-c", EXITING + ending, "127.0.0.1:%d" % node.port, "left"], text=True,
                           cwd=os.path.join(ROOT, "userspace/python"), capture_output=True, timeout=WAIT_S)
     assert done.stdout == "0\n" and done.stderr.count("1 of 101 rows were refused") == 1, done.stderr
+
+
+def test_a_quiet_producer_is_tracked_until_its_end() -> None:
+    def run() -> dict:
+        return next(run for run in node.json("gaps", "--runs")["runs"] if run.get("sources") == ["quiet"])
+
+    with client.producer(source="quiet") as producer:
+        producer.put(trade(1))
+        producer.flush()
+        first = run()
+        wait_until(lambda: run()["heard"] != first["heard"], "a heartbeat is in the log")
+        assert "ended" not in run()
+        producer.put(trade(2))
+    wait_until(lambda: run().get("ended"), "the end is in the log")

@@ -546,6 +546,7 @@ def test_gaps(commit):
         expect_equal(gaps_of(node), expected["gaps"], "the gaps")
         send_numbered(node, 14)
         wait_until(lambda: gaps_of(node)["open"] == expected["gaps"]["open"] + [[13, 13]], "one more gap")
+        assert node.json("gaps", code=1)["gaps"][0].get("sources") == expected.get("sources")
         node.stop()
         node.verify()
 
@@ -1048,8 +1049,9 @@ def test_python_program(commit):
 
 
 # The changelog's upgrade steps that apply to a script: the text in its lines, and what replaces it.
-STEPS: dict[str, dict[str, str]] = {"commands": {"--with-quote": "--with-quote --quote-ties all"}, "cluster": {},
-                                    "requests": {"with-quote=true": "with-quote=true&quote-ties=all"}}
+STEPS: dict[str, dict[str, str]] = {
+    "commands": {"--with-quote": "--with-quote --quote-ties all", "--runs --producer feed-a": "--runs"}, "cluster": {},
+    "requests": {"with-quote=true": "with-quote=true&quote-ties=all", "show=open&producer=feed-a": "show=open"}}
 # What an answer may lack, because by those steps a script no longer reads it, such as "[].earlier is gone".
 UNREAD: set[str] = set()
 

@@ -294,14 +294,14 @@ static void a_server_that_never_answers_is_left_after_the_receipt_timeout(void *
 
 static void answer_a_ping(struct sluice_client *c)
 {
-    uint64_t nonce;
+    sluice_v1_Ping ping;
     uint8_t pong[16];
     struct frame f;
 
     assert_true(server_read(&server, &f));
     assert_int_equal(f.kind, CLIENT_PING);
-    assert_int_equal(frame_get_ping(&nonce, &f), 0);
-    server_write(&server, pong, frame_put_pong(pong, sizeof(pong), nonce));
+    assert_int_equal(frame_get_ping(&ping, &f), 0);
+    server_write(&server, pong, frame_put_pong(pong, sizeof(pong), ping.nonce));
     client_catch_up(c, &server);
 }
 

@@ -70,7 +70,7 @@ static struct frame parse_checked(int (*parse)(struct frame *, const void *, siz
 static ssize_t put_hello(uint8_t *b, size_t n, const void *w) { return frame_put_hello(b, n, w); }
 static ssize_t put_ping(uint8_t *b, size_t n, const void *w)
 {
-    return frame_put_ping(b, n, *(const uint64_t *)w);
+    return frame_put_ping(b, n, &(sluice_v1_Ping){ .nonce = *(const uint64_t *)w });
 }
 static ssize_t put_pong(uint8_t *b, size_t n, const void *w)
 {
@@ -115,11 +115,12 @@ static void hello_ping_and_pong_come_back_as_sent(void **state)
 
     for (unsigned bit = 0; bit <= 64; bit++) {
         uint64_t sent = bit == 64 ? UINT64_MAX : bit == 63 ? 0 : 1ull << bit;
+        sluice_v1_Ping ping;
 
         n = put_checked(buf, sizeof buf, put_ping, &sent);
         f = parse_checked(frame_parse_client, buf, n);
-        assert_int_equal(frame_get_ping(&nonce, &f), 0);
-        assert_true(nonce == sent);
+        assert_int_equal(frame_get_ping(&ping, &f), 0);
+        assert_true(ping.nonce == sent);
         n = put_checked(buf, sizeof buf, put_pong, &sent);
         f = parse_checked(frame_parse_server, buf, n);
         assert_int_equal(f.kind, SERVER_PONG);
@@ -304,8 +305,8 @@ static void what_is_not_a_batch_hello_or_ping_is_refused(void **state)
     };
     struct frame_batch b;
     sluice_v1_Hello hello;
+    sluice_v1_Ping ping;
     struct frame f;
-    uint64_t nonce;
 
     for (size_t i = 0; i < sizeof bad_batch / sizeof bad_batch[0]; i++) {
         const char *p = bad_batch[i];
@@ -321,9 +322,9 @@ static void what_is_not_a_batch_hello_or_ping_is_refused(void **state)
     assert_int_equal(frame_parse_client(&f, BYTES("\x04\x0a\x02\x12\x05"), MAX), 0);
     assert_int_equal(frame_get_hello(&hello, &f), -EBADMSG);
     assert_int_equal(frame_parse_client(&f, BYTES("\x03\x1a\x01\x08"), MAX), 0);
-    assert_int_equal(frame_get_ping(&nonce, &f), -EBADMSG);
+    assert_int_equal(frame_get_ping(&ping, &f), -EBADMSG);
     assert_int_equal(frame_parse_client(&f, BYTES("\x04\x1a\x02\x0a\x00"), MAX), 0);
-    assert_int_equal(frame_get_ping(&nonce, &f), -EBADMSG);
+    assert_int_equal(frame_get_ping(&ping, &f), -EBADMSG);
 }
 
 /* Whatever is accepted can be walked over to its end, and holds as many as it says. */

@@ -159,7 +159,7 @@ int frame_get_hello(sluice_v1_Hello *ret, const struct frame *f)
     return r;
 }
 
-/* Ping, Pong and Held: a number in field 1. */
+/* Pong and Held: a number in field 1. */
 static int nonce_get(uint64_t *ret, const struct frame *f)
 {
     static const struct member members[] = { [sluice_v1_Ping_nonce_tag] = { 0, sizeof *ret,
@@ -201,10 +201,10 @@ int frame_get_feed_answer(sluice_v1_FeedAnswer *ret, const struct frame *f)
     return message_get(sluice_v1_FeedAnswer_fields, ret, f);
 }
 
-int frame_get_ping(uint64_t *ret_nonce, const struct frame *f)
+int frame_get_ping(sluice_v1_Ping *ret, const struct frame *f)
 {
     assert(f->kind == CLIENT_PING);
-    return nonce_get(ret_nonce, f);
+    return message_get(sluice_v1_Ping_fields, ret, f);
 }
 
 int frame_get_pong(uint64_t *ret_nonce, const struct frame *f)
@@ -528,9 +528,10 @@ ssize_t frame_put_subscribe(uint8_t *buf, size_t buf_bytes, const sluice_v1_Subs
                      &(struct message){ sluice_v1_Subscribe_fields, subscribe }, 0);
 }
 
-ssize_t frame_put_ping(uint8_t *buf, size_t buf_bytes, uint64_t nonce)
+ssize_t frame_put_ping(uint8_t *buf, size_t buf_bytes, const sluice_v1_Ping *ping)
 {
-    return frame_put(buf, buf_bytes, CLIENT_PING, nonce_body, &nonce, 0);
+    return frame_put(buf, buf_bytes, CLIENT_PING, message_body,
+                     &(struct message){ sluice_v1_Ping_fields, ping }, 0);
 }
 
 ssize_t frame_put_batch_head(uint8_t *buf, size_t buf_bytes, const struct frame_batch *batch)

@@ -61,7 +61,7 @@ int frame_parse_server(struct frame *ret, const void *data, size_t bytes, uint32
 /* --- from the client ------------------------------------------------------------------------ */
 
 int frame_get_hello(sluice_v1_Hello *ret, const struct frame *f);
-int frame_get_ping(uint64_t *ret_nonce, const struct frame *f);
+int frame_get_ping(sluice_v1_Ping *ret, const struct frame *f);
 int frame_get_ack(sluice_v1_Ack *ret, const struct frame *f);
 /* Its texts are made plain (base/utf8.h). */
 int frame_get_feed_report(sluice_v1_FeedReport *ret, const struct frame *f);
@@ -80,7 +80,7 @@ ssize_t frame_put_hello(uint8_t *buf, size_t buf_bytes, const sluice_v1_Hello *h
 ssize_t frame_put_subscribe(uint8_t *buf, size_t buf_bytes, const sluice_v1_Subscribe *subscribe);
 ssize_t frame_put_ack(uint8_t *buf, size_t buf_bytes, const sluice_v1_Ack *ack);
 ssize_t frame_put_feed_report(uint8_t *buf, size_t buf_bytes, const sluice_v1_FeedReport *report);
-ssize_t frame_put_ping(uint8_t *buf, size_t buf_bytes, uint64_t nonce);
+ssize_t frame_put_ping(uint8_t *buf, size_t buf_bytes, const sluice_v1_Ping *ping);
 /* Everything of a batch frame but the batch, whose batch_bytes bytes must follow. */
 ssize_t frame_put_batch_head(uint8_t *buf, size_t buf_bytes, const struct frame_batch *batch);
 /* What stands before an event of event_bytes bytes in an EventBatch. */

@@ -29,9 +29,9 @@ static const char about[] =
     "\n"
     "Shows and resolves gaps. A gap is a range of batch numbers (EventBatch.seq)\n"
     "that no node has stored, and closes when these batches arrive. A producer is\n"
-    "tracked if it marks its batches as consecutive, as Sluice's UDP senders do, if\n"
-    "it sends by multicast, or if the setting gaps.producers names it. The streams\n"
-    "of collectors are tracked too, by numbers or times.\n";
+    "tracked if it uses one of Sluice's clients, marks its batches as consecutive,\n"
+    "sends by multicast, or is named in the setting gaps.producers. The streams of\n"
+    "collectors are tracked too, by numbers or times.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice config set gaps.producers 'feed-*'\n"
@@ -39,7 +39,7 @@ static const char examples[] = "Examples:\n"
 
 struct gaps_options {
     struct cli_options common;
-    const char *producer, *from, *to, *zone, *dir; /* NULL: not given */
+    const char *producer, *source, *from, *to, *zone, *dir; /* NULL: not given */
     bool closed, runs, all;
     uint32_t run;
 };
@@ -47,6 +47,7 @@ struct gaps_options {
 #define FLAG_STRUCT struct gaps_options
 static const struct flag flags[] = {
     { "producer", "NAME", FLAG_TEXT(producer), "only gaps of this producer or stream" },
+    { "source", "NAME", FLAG_TEXT(source), "only gaps that may affect events of this source" },
     { "from", "TIME", FLAG_TEXT(from), "only gaps that may affect events at or after this time" },
     { "to", "TIME", FLAG_TEXT(to), "only gaps that may affect events before this time" },
     { "time-zone", "ZONE", FLAG_TEXT(zone), TIMES_ZONE_HELP },
@@ -67,10 +68,11 @@ static const struct command_line command = {
     .arguments = true,
 };
 
-static int take_producer(const char *name, char ret[sizeof((sluice_v1_GapsRequest *)0)->producer])
+static int take_name(const char *of, const char *name,
+                     char ret[sizeof((sluice_v1_GapsRequest *)0)->producer])
 {
     if (name[0] == '\0' || strlen(name) > 64)
-        return cli_usage("a producer's name has 1 to 64 bytes");
+        return cli_usage("a %s's name has 1 to 64 bytes", of);
     strcpy(ret, name);
     return CLI_OK;
 }
@@ -140,7 +142,7 @@ static void print_table(const struct gaps_options *o, const json_t *list)
 
 static bool is_filtered(const struct gaps_options *o)
 {
-    return o->producer != NULL || o->from != NULL || o->to != NULL;
+    return o->producer != NULL || o->source != NULL || o->from != NULL || o->to != NULL;
 }
 
 /* Does this gap only count in its stream's sum? A filter asks whether certain data is complete, so
@@ -231,7 +233,7 @@ static int ask_memory(const void *gaps, const sluice_v1_GapsRequest *request,
 }
 
 static int ask_directory(const struct gaps_options *o, const sluice_v1_GapsRequest *request,
-                         json_t **ret)
+                         const sluice_v1_QueryRequest *query, json_t **ret)
 {
     struct cluster_gaps *g;
     struct parts *parts;
@@ -251,7 +253,7 @@ static int ask_directory(const struct gaps_options *o, const sluice_v1_GapsReque
     if (e == 0)
         e = state_dir_gaps(log, last, true, g);
     if (e == 0)
-        e = gaps_json(ask_memory, g, request, NULL, true, 0, UINT64_MAX, ret);
+        e = gaps_json(ask_memory, g, request, query, true, 0, UINT64_MAX, ret);
     free(g);
     return e < 0 ? cli_error(CLI_REFUSED, "%s: %s", o->dir,
                              e == -ENOENT ? "there is no log" : tiers_strerror(e))
@@ -263,7 +265,7 @@ static int read_request(const struct gaps_options *o, sluice_v1_GapsRequest *ret
     const uint64_t now_ns = clock_unix_ns();
     const struct times_source source = { o->zone, &o->common, .dir = o->dir,
                                          .read_dir = zone_dir_read };
-    int rc = o->producer != NULL ? take_producer(o->producer, ret->producer) : CLI_OK;
+    int rc = o->producer != NULL ? take_name("producer", o->producer, ret->producer) : CLI_OK;
 
     if (o->closed && o->runs)
         return cli_usage("give one of --closed and --runs");
@@ -297,19 +299,33 @@ static int check_node(const struct gaps_options *o, uint64_t to_ns, bool *ret_is
 static int list(const struct gaps_options *o)
 {
     sluice_v1_GapsRequest request = sluice_v1_GapsRequest_init_zero;
+    sluice_v1_QueryRequest of_source = { .sources_count = 1 };
+    const sluice_v1_QueryRequest *query = o->source != NULL ? &of_source : NULL;
+    char unknown[GAPS_UNKNOWN_BYTES];
     const json_t *rows;
     json_t *all = NULL;
     bool is_sure = true;
     int rc = read_request(o, &request);
 
+    if (rc == CLI_OK && query != NULL)
+        rc = take_name("source", o->source, of_source.sources[0]);
     if (rc == CLI_OK && o->dir == NULL)
         rc = check_node(o, request.to_ns, &is_sure);
     if (rc == CLI_OK)
         rc = o->dir != NULL
-                 ? ask_directory(o, &request, &all)
-                 : gaps_json(ask_node, &o->common, &request, NULL, true, 0, UINT64_MAX, &all);
+                 ? ask_directory(o, &request, query, &all)
+                 : gaps_json(ask_node, &o->common, &request, query, true, 0, UINT64_MAX, &all);
     if (rc != CLI_OK)
         return rc < 0 ? cli_error(CLI_REFUSED, "%s", strerror(-rc)) : rc;
+    if (is_sure && gaps_json_unknown(all, unknown)) {
+        rc = cli_error(CLI_USAGE, "%s", unknown);
+        if (o->common.json)
+            return cli_print_json(all, rc);
+        json_decref(all);
+        return rc;
+    }
+    const bool is_untracked = is_filtered(o) && json_is_false(json_object_get(all, "tracked"));
+
     rows = json_object_get(all, o->runs ? "runs" : "gaps");
     for (size_t i = 0; i < json_array_size(rows) && !o->runs && !o->closed; i++)
         if (counts(o, json_array_get(rows, i)))
@@ -317,18 +333,22 @@ static int list(const struct gaps_options *o)
     if (rc == CLI_OK && !is_sure)
         rc = cli_error(CLI_REFUSED, "the answer may lack gaps: no leader has confirmed the log of "
                                     "this node yet; ask another node, or again when one leads");
+    if (rc == CLI_OK && is_untracked && !o->runs && !o->closed)
+        rc = CLI_NEGATIVE;
     if (o->common.json)
         return cli_print_json(all, rc);
     if (json_array_size(rows) > 0)
         print_rows(o, rows);
     else if (!is_sure)
         puts("this node knows of none so far");
+    else if (is_untracked)
+        puts("nothing was tracked in this range, so losses are unknown");
     else if (json_integer_value(json_object_get(json_object_get(all, "totals"), "producers")) ==
                  0 &&
              json_integer_value(json_object_get(json_object_get(all, "totals"), "streams")) == 0)
         puts("no tracked producer has sent a batch: see the setting gaps.producers");
     else if (is_filtered(o))
-        puts(o->runs ? "there is no such producer" : "there are no such gaps");
+        puts(o->runs ? "there are no such runs" : "there are no such gaps");
     else
         puts(o->closed ? "there are no closed gaps" : "there are no open gaps");
     json_decref(all);
@@ -354,7 +374,7 @@ static int read_choice(const struct gaps_options *o, const char *verb,
     }
     if (w->args > 1)
         ret->last = ret->first;
-    return w->args > 0 ? take_producer(w->arg[0], ret->producer) : CLI_OK;
+    return w->args > 0 ? take_name("producer", w->arg[0], ret->producer) : CLI_OK;
 }
 
 static int accept_gaps(const struct gaps_options *o)
@@ -422,7 +442,7 @@ static int forget(const struct gaps_options *o)
     struct admin_request q = { .which = ADMIN_GAPS_ACCEPT,
                                .gaps_accept = { .first = 1, .forgets = true } };
     sluice_v1_GapsResponse *r = cli_alloc(sizeof *r);
-    int rc = take_producer(o->common.words.arg[0], q.gaps_accept.producer);
+    int rc = take_name("producer", o->common.words.arg[0], q.gaps_accept.producer);
 
     if (rc == CLI_OK)
         rc = cli_call(&o->common, &q, ADMIN_BODY_GAPS, sluice_v1_GapsResponse_fields, r);
@@ -442,12 +462,12 @@ static const struct gaps_command {
         .summary = "lists the open and accepted gaps (the default)",
         .about = "Lists the open and accepted gaps of producers and of collectors' streams.\n"
                  "\n"
-                 "A gap that no exchange can fill becomes permanent. Without --producer, --from\n"
-                 "or --to, permanent gaps are summarised for each stream, and neither they nor\n"
-                 "accepted gaps affect the exit code.\n",
-        .options = "producer|from|to|time-zone|closed|runs|dir",
+                 "A gap that no exchange can fill becomes permanent. Without a filter, permanent\n"
+                 "gaps are summarised for each stream, and neither they nor accepted gaps affect\n"
+                 "the exit code.\n",
+        .options = "producer|source|from|to|time-zone|closed|runs|dir",
         .examples = "  sluice gaps list --closed\n",
-        .exits = SUBCOMMAND_EXITS("a gap is open, or matches the filter") },
+        .exits = SUBCOMMAND_EXITS("a gap is open or matches the filter, or nothing was tracked") },
       list },
     { { .name = "accept",
         .usage = "PRODUCER [NUMBER]\n"

@@ -148,7 +148,8 @@ class Client:
         rules = send_rules(self._cluster, data, source, symbol, type, time_zone, rename, other_columns, ids,
                            durability, generation)
         with Progress("sent", self._progress, length(data)) as progress:
-            sender = Sender(self._cluster, self._pool.get(history), history, DURABILITIES[durability], progress)
+            sender = Sender(self._cluster, self._pool.get(history), history, DURABILITIES[durability],
+                            self._pool.run(), progress)
             try:
                 result = sender.send(data, rules, check)
                 used, sender.connection = sender.connection, None

@@ -5,6 +5,7 @@ A failure that another attempt may mend is an OSError. All others are errors of 
 import codecs
 import contextlib
 import ipaddress
+import itertools
 import os
 import random
 import select
@@ -363,11 +364,23 @@ class Cluster:
         return s
 
 
+class Run:
+    """Lets the nodes track a sender over all its connections: see Hello.run in wire.proto."""
+
+    def __init__(self) -> None:
+        self.requests = itertools.count(1)
+        self.begin()
+
+    def begin(self) -> None:
+        """Also after rows were given up, so that their time does not count as watched."""
+        self.number, self.stored = int.from_bytes(os.urandom(8), "big") >> 2, 0
+
+
 class Connection:
     """Frames to and from a node. It reads while it writes, so that neither side waits for the other for ever."""
 
     def __init__(self, cluster: Cluster, address: Address, history: bool = False, reads: bool = False,
-                 schema_of: str = "") -> None:
+                 schema_of: str = "", run: Run | None = None) -> None:
         token = cluster.token(address)
         self.address, self.opened = address, time.monotonic()
         self.input, self.output = bytearray(), bytearray()
@@ -380,7 +393,8 @@ class Connection:
         connections.add(self)
         try:
             self.send(1, pb.number(1, 1) + pb.text(2, "python") + pb.text(3, token) + pb.number(4, history)
-                      + pb.number(5, True) + pb.number(6, reads) + pb.text(7, schema_of and "schema:" + schema_of))
+                      + pb.number(5, True) + pb.number(6, reads) + pb.text(7, schema_of and "schema:" + schema_of)
+                      + (pb.number(10, run.number) + pb.number(11, run.stored) if run and not history else b""))
             welcome = self.receive(1, min(cluster.timeout, CONNECT_S))
             if welcome is None:
                 hint = "; is this the port for events? An HTTP port is written http://HOST:PORT"
@@ -453,6 +467,10 @@ class Connection:
         frame = pb.message(field, body)
         self.output += pb.varint(len(frame)) + frame
         self.flush()
+
+    def tell_presence(self, ends: bool) -> None:
+        """Says that all batches have their receipts. The next `receive` passes over the node's answer."""
+        self.send(3, pb.number(2, 2 if ends else 1))
 
     def flush(self) -> None:
         with contextlib.suppress(OSError):  # if the connection has ended, reading will tell why
@@ -552,6 +570,10 @@ class Pool:
 
     def __init__(self) -> None:
         self.idle: dict[tuple[int, bool], Connection] = {}  # by process, since a fork must not share them
+        self.runs: dict[int, Run] = {}
+
+    def run(self) -> Run:
+        return self.runs.get(os.getpid()) or self.runs.setdefault(os.getpid(), Run())
 
     def get(self, history: bool) -> Connection | None:
         kept = self.idle.pop((os.getpid(), history), None)
@@ -567,6 +589,8 @@ class Pool:
     def close(self) -> None:
         for key in list(self.idle):
             if kept := self.idle.pop(key, None):
+                if key == (os.getpid(), False) and self.run().stored:
+                    kept.tell_presence(ends=True)
                 kept.close()
 
 

@@ -25,7 +25,7 @@ from ._errors import (DataError, Error, RefusedError, RequestError, RollbackErro
 from ._event import Event
 from ._input import is_event
 from ._log import SENDER, log, say, say_if_swallowed
-from ._network import RETRY_S, WARN_EVERY_S, Cluster, Connection
+from ._network import RETRY_S, WARN_EVERY_S, Cluster, Connection, Run
 from ._progress import Progress
 from ._repeats import Repeats
 from ._rows import Rules, chunk_of, encode_at_once, encode_event, encode_in_loop
@@ -36,6 +36,7 @@ from ._signals import Watches
 
 Given = Event | Mapping[str, Any] | bytes
 SIGNAL_S = 5.0  # below the 10 seconds after which Docker sends SIGKILL
+HEARTBEAT_S = 5.0
 ASK_AGAIN_S = 0.05  # about a type, after the answer of a node that is behind
 EXIT_THREAD = "sluice-exit"
 unclosed: set["Producer"] = set()
@@ -47,7 +48,7 @@ class Outbox(Sender):
     """The state of a producer, and its thread. `lock` guards the queue, the counters and the tally."""
 
     def __init__(self, cluster: Cluster, rules: Rules, history: bool, durability: int, window: int) -> None:
-        super().__init__(cluster, None, history, durability, Progress("", False))
+        super().__init__(cluster, None, history, durability, Run(), Progress("", False))
         self.rules, self.sources, self.window = rules, rules.sources, window
         rules.repeats_rows, self.repeats = False, Repeats(rules)
         self.make_locks()
@@ -175,10 +176,17 @@ class Outbox(Sender):
     def begin_flush(self, closes: bool) -> Callable[[], bool]:
         """Returns the condition that all events up to now have their results."""
         with self.lock:
+            if closes and not self.is_closed and self.settled == self.taken():
+                self.tell_end()
             self.is_closed |= closes
             self.changed.notify_all()
             taken = self.flushed = self.taken()
         return lambda: self.checked >= taken
+
+    def tell_end(self) -> None:
+        """With the lock, and before close() returns, because the process may end then."""
+        if self.connection and self.tracked.stored and not self.error:
+            self.connection.tell_presence(ends=True)
 
     def stop(self, error: BaseException) -> None:
         with self.lock:
@@ -227,14 +235,20 @@ class Outbox(Sender):
     def next_round(self) -> list[Parts | str]:
         """Finishes the last round, and waits for events. Returns none when the producer is closed."""
         assert not self.waiting and not self.sent
+        told_at = time.monotonic()
         while True:
             with self.lock:
+                if self.is_closed and self.settled < self.started == self.taken():
+                    self.tell_end()
                 self.settled, self.round_bytes, self.has_types = self.started, 0, True
                 if not self.lacks_epoch:
                     self.checked = self.settled
                 self.wake()
                 while not (self.queue or self.is_closed or self.needs_epoch() or self.wants_types):
                     self.changed.wait(1)  # a signal handler that flushes in the middle of add() uses up its wake-up
+                    if self.connection and not self.queue and time.monotonic() - told_at >= HEARTBEAT_S:
+                        told_at = time.monotonic()
+                        self.connection.tell_presence(ends=False)
                 needs_epoch = self.needs_epoch()
                 if not needs_epoch and (self.is_closed or not self.wants_types):
                     events = self.queue.copy()

@@ -20,7 +20,7 @@ from ._guard import Guard
 from ._hidden import HiddenBars
 from ._input import Handover, chunks, is_at_hand, is_event, is_iterator, is_table, items_of, piece_of
 from ._log import log
-from ._network import REFUSALS, Cluster, Connection, Patience
+from ._network import REFUSALS, Cluster, Connection, Patience, Run
 from ._order import Order, reversed_chunks
 from ._progress import Progress
 from ._repeats import BARS_WAITING, Repeats, is_bar
@@ -238,13 +238,14 @@ class Tally:
 class Pipeline(abc.ABC):
     """Sends chunks until each row has a result, and gives the results to its subclass."""
 
-    def __init__(self, cluster: Cluster, connection: Connection | None, history: bool, durability: int) -> None:
-        self.cluster, self.connection = cluster, connection
+    def __init__(self, cluster: Cluster, connection: Connection | None, history: bool, durability: int,
+                 run: Run) -> None:
+        self.cluster, self.connection, self.tracked = cluster, connection, run
         self.history, self.durability = history, durability
         self.patience = Patience(cluster.events, cluster.retry)
         self.waiting: collections.deque[Batch] = collections.deque()
         self.sent: dict[int, Batch] = {}
-        self.requests = 0
+        self.requests = 0  # the number of the last one
         self.is_abandoned = False  # the call has ended, and its thread has not
         self.trouble: object = None  # why batches must be sent again
         self.stray_s = STRAY_S
@@ -293,13 +294,14 @@ class Pipeline(abc.ABC):
         self.patience.note_attempt()
         try:
             if not self.connection:
-                self.connection = self.cluster.events.first(lambda at: Connection(self.cluster, at, self.history))
+                self.connection = self.cluster.events.first(
+                    lambda at: Connection(self.cluster, at, self.history, run=self.tracked))
             while self.waiting and self.has_window() and not self.trouble:
                 batch = self.with_numbers(self.waiting[0], self.connection)
                 self.waiting.popleft()
                 if not batch.rows:
                     continue
-                self.requests += 1
+                self.requests = next(self.tracked.requests)
                 self.sent[self.requests] = batch
                 self.connection.send(2, pb.number(1, self.requests) + pb.message(2, b"".join(batch.events))
                                      + pb.number(3, self.durability))
@@ -359,6 +361,8 @@ class Pipeline(abc.ABC):
         if not batch or sum(receipt.get(count, 0) for count in (7, 8, 9)) != len(batch.rows):
             raise ConnectionError("a receipt does not fit its batch")
         del self.sent[receipt[1]]
+        if receipt.get(7) and not self.history:
+            self.tracked.stored = max(self.tracked.stored, receipt[1])
         exceptions = [dict(pb.fields(value)) for field, value in fields if field == 11] if receipt.get(9) else []
         reasons = {exception.get(1, 0): exception[2] for exception in exceptions if exception[2] != DUPLICATE}
         if len(reasons) < receipt.get(9, 0):  # one exception stands for the whole batch
@@ -390,9 +394,9 @@ class Sender(Tally, Pipeline):
     """One call of `send`. The caller takes or closes `connection` afterwards, unless `is_abandoned`."""
 
     def __init__(self, cluster: Cluster, connection: Connection | None, history: bool, durability: int,
-                 progress: Progress) -> None:
+                 run: Run, progress: Progress) -> None:
         Tally.__init__(self)
-        Pipeline.__init__(self, cluster, connection, history, durability)
+        Pipeline.__init__(self, cluster, connection, history, durability, run)
         self.progress = progress
         self.sources: set[bytes] = set()  # Rules.sources
         self.guard: Guard | None = None
@@ -406,6 +410,8 @@ class Sender(Tally, Pipeline):
             self.repeats.ask(guard.ask)
         except BaseException as e:
             self.annotate(e, bool(self.sent or self.waiting))
+            if self.sent or self.waiting or isinstance(e, UnavailableError):
+                self.tracked.begin()
             raise
         finally:
             guard.finish(self.load.ranges, self.load.events, self.load.is_complete)

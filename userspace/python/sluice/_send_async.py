@@ -43,7 +43,7 @@ class Round(Pipeline):
     """Batches and refusals name rows by their place in `rows`. A round without rows only fetches the types."""
 
     def __init__(self, courier: "Courier", calls: set["Call"], rows: list[Row]) -> None:
-        super().__init__(courier.cluster, None, courier.history, courier.durability)
+        super().__init__(courier.cluster, None, courier.history, courier.durability, courier.pool.run())
         self.pool, self.rows = courier.pool, rows
         self.calls = calls  # those that still wait; only the event loop uses the set
         self.loop = asyncio.get_running_loop()
@@ -60,6 +60,7 @@ class Round(Pipeline):
             self.pool.put(self.history, self.connection)
         except BaseException as e:
             self.error = e
+            self.tracked.begin()
             self.leave()
         with contextlib.suppress(RuntimeError):  # the event loop is closed
             self.loop.call_soon_threadsafe(on_end, self)

@@ -22,6 +22,7 @@
 #include "ingest/blocks/region_receipts.h"
 #include "ingest/blocks/tracer.h"
 #include "ingest/core/core.h"
+#include "ingest/transport/connection.h"
 #include "net/frame.h"
 
 #define DETAIL_HEAD_BYTES 4u  /* its tag and length, and a longer length of its exception */
@@ -243,6 +244,14 @@ static void details_fill(struct ack *ack, const struct block_request *q, const s
 
 /* --- answering ----------------------------------------------------------------------------- */
 
+static void note_stored(struct worker *w, const struct block_request *q)
+{
+    struct connection *c = connection_of(w, q);
+
+    if (c != NULL)
+        c->run.stored = MAX(c->run.stored, q->request);
+}
+
 static void answer(struct worker *w, const struct block *b)
 {
     uint32_t event = 0, slot = 0;
@@ -259,6 +268,8 @@ static void answer(struct worker *w, const struct block *b)
             slot += b->verdict[event] == VERDICT_COMMITTED;
         event = end_of(q);
         slot += receipt_fill(&receipt, w->ack, b, r, slot);
+        if (receipt.accepted > 0 && q->transport == TRANSPORT_TCP)
+            note_stored(w, q);
         if (q->events < q->positions)
             details_fill(w->ack, q, &receipt);
         if (!doubt_takes(w, b, (uint16_t)r, &receipt, w->ack->exception))

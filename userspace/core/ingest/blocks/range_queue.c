@@ -35,7 +35,10 @@ static void push(struct range_queue *q, const struct block *b, const struct bloc
 {
     struct worker_range *item = &q->item[q->pushed % ITEMS];
 
-    *item = (struct worker_range){ .range = *r, .epoch = b->term >> CLUSTER_EPOCH_SHIFT };
+    if (b != NULL && (r->flags & RANGE_CLIENT)) /* the client's next range will stand for it */
+        return;
+    *item = (struct worker_range){ .range = *r,
+                                   .epoch = b != NULL ? b->term >> CLUSTER_EPOCH_SHIFT : 0 };
     if (ring_push(&q->ring, item))
         q->pushed++;
     else
@@ -80,6 +83,12 @@ void range_queue_add_one(struct worker *w, const struct block *b, const struct b
 {
     push(w->range_queue, b, r);
     jobs_tell(JOB_ON_RANGES);
+}
+
+void range_queue_add_heartbeat(struct worker *w, const struct block_range *r)
+{
+    if (w->range_queue->pushed - w->range_queue->ring.head < RANGE_QUEUE_MAX / 2)
+        range_queue_add_one(w, NULL, r);
 }
 
 bool worker_take_range(struct worker *w, struct worker_range *ret)

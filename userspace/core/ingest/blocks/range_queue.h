@@ -27,5 +27,7 @@ void range_queue_close(struct worker *w);
 void range_queue_add(struct worker *w, const struct block *b);
 /* For a range of that block which range_queue_add() could not vouch for. */
 void range_queue_add_one(struct worker *w, const struct block *b, const struct block_range *r);
+/* For a client's heartbeat. Its loss opens no gap, so it leaves half the room to others. */
+void range_queue_add_heartbeat(struct worker *w, const struct block_range *r);
 
 #endif

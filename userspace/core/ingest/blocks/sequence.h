@@ -5,6 +5,8 @@
  * has no new event, its numbers go another way (range_queue.h). Events without an id get one from
  * their batch's bytes, as in a feed, so that a batch can be sent again over any transport.
  *
+ * A client with Hello.run is tracked by the numbers of its requests, which change no id.
+ *
  * Thread:  the worker's.
  */
 #ifndef SLUICE_INGEST_BLOCKS_SEQUENCE_H
@@ -20,8 +22,17 @@ struct numbered {
     struct slice producer; /* without bytes: it is not tracked */
     struct slice encoded;  /* the whole EventBatch */
     uint64_t number;
-    uint8_t flags; /* of struct block_range */
+    uint8_t flags;   /* of struct block_range */
+    uint64_t first;  /* the same, only with RANGE_CLIENT */
+    uint32_t age_ms; /* and its `run` */
 };
+
+struct connection;
+
+/* For a request that sequence_of() does not track. */
+struct numbered sequence_of_client(struct worker *w, const struct connection *c, uint64_t request);
+/* The client has all its receipts. */
+void sequence_heartbeat(struct worker *w, const struct connection *c, bool ends);
 
 struct numbered sequence_match(const struct worker *w, struct slice encoded,
                                const struct batch_walk *walk, bool is_feed);

@@ -167,21 +167,27 @@ static int take_hello(struct worker *w, struct connection *c, const struct frame
     c->copies = hello.copies && is_operator;
     c->reads = hello.reads;
     c->held_wanted = hello.held_wanted;
+    c->run = (struct client_run){ hello.run, hello.stored, w->now_ns, "unnamed" };
+    if (hello.producer[0] != '\0')
+        strcpy(c->run.producer, hello.producer);
     c->state = CONN_OPEN;
     return send_welcome(w, c, &hello);
 }
 
 static int take_ping(struct worker *w, struct connection *c, const struct frame *f)
 {
-    uint64_t nonce;
+    sluice_v1_Ping ping;
 
-    if (frame_get_ping(&nonce, f) < 0)
+    if (frame_get_ping(&ping, f) < 0)
         return sluice_v1_ErrorCode_ERROR_MALFORMED_FRAME;
     if (!connection_has_room(w, c, ERROR_BYTES_MAX)) {
         connection_pause(w, c, PAUSE_OUTPUT);
         return TAKE_LATER;
     }
-    send_pong(w, c, nonce);
+    if (ping.presence != sluice_v1_Ping_Presence_BUSY)
+        sequence_heartbeat(w, c, ping.presence == sluice_v1_Ping_Presence_ENDS);
+    if (ping.presence != sluice_v1_Ping_Presence_ENDS) /* that client is gone */
+        send_pong(w, c, ping.nonce);
     return 0;
 }
 
@@ -209,6 +215,8 @@ static int take_batch(struct worker *w, struct connection *c, const struct frame
         .batch = sequence_of(w, (struct slice){ batch.batch, (uint32_t)batch.batch_bytes }, &walk,
                              false),
     };
+    if (request.batch.producer.bytes == 0 && c->run.number != 0)
+        request.batch = sequence_of_client(w, c, batch.request);
     return tcp_admit(w, c, &request) ? 0 : TAKE_LATER;
 }
 

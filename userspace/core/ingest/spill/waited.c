@@ -41,6 +41,8 @@ void waited_add(struct buffer *list, const struct block_range *range, const stru
     struct block_range *before = NULL; /* the producer's last one that arrived earlier */
     bool is_first_with_events = r.latest_ns != 0;
 
+    if (r.flags & RANGE_CLIENT) /* its restart is never in doubt */
+        return;
     if (list->bytes >= WAITED_RANGES_MAX * sizeof r) {
         report_every(&limit, REPORT_NS, REPORT_WARN, "gaps_unchecked",
                      "this outage has more than %u separate ranges of batch numbers: if the "

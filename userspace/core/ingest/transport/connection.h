@@ -80,6 +80,11 @@ struct connection {
     struct identity who;
     uint32_t entry, entry_version; /* ... and its entry in auth.identities_file, in that version */
     struct pacing pacing;
+    struct client_run {          /* sequence.h */
+        uint64_t number, stored; /* as in the Hello; receipts raise `stored` */
+        uint64_t greeted_ns;
+        char producer[65];
+    } run;
 };
 
 /* The protocol of a connection: stream.c or http.c. */

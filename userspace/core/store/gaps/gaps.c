@@ -19,6 +19,7 @@
 #include "store/gaps/missing.h"
 #include "store/gaps/reopen.h"
 #include "store/gaps/runs.h"
+#include "store/gaps/sources.h"
 #include "store/gaps/streams.h"
 
 #define PRODUCER_RUNS_MAX 8u              /* without gaps */
@@ -27,17 +28,13 @@
 #define CROWDED_GAPS      (CLUSTER_RUNS_MAX / 16)
 #define STRAY_PARTS       16u
 #define DISORDER_NS       (100 * NS_PER_MS)
+#define PASSING_RUNS_MAX  (CLUSTER_RUNS_MAX / 4)
 #define FAR_AHEAD         8u /* batches */
 
 /* The record that is being applied. */
 struct applying {
     uint64_t time_ns;
     bool is_full; /* a search for a run to evict has failed, and takes too long to be repeated */
-};
-
-/* The runs of one producer, oldest first. */
-struct runs {
-    uint32_t from, end;
 };
 
 static struct runs runs_of(const struct cluster_gaps *g, const char *producer)
@@ -129,8 +126,12 @@ static enum place find_place(const struct cluster_gaps *g, struct runs runs,
     for (uint32_t at = runs.end; at-- > runs.from;) {
         const sluice_v1_ProducerRun *run = &g->run[at];
 
-        if (!is_near(run, r))
+        if (!is_near(run, r) || run->is_client != ((r->flags & RANGE_CLIENT) != 0))
             continue;
+        if (run->is_client) { /* a new process has other numbers */
+            *ret = at;
+            return IN_RUN;
+        }
         if (is_before(run, r) || (at > runs.from && is_late_heartbeat(run - 1, run, r))) {
             place = NOWHERE;
             continue;
@@ -186,11 +187,37 @@ static bool make_room(struct cluster_gaps *g, struct runs own, struct applying *
     return !a->is_full || evict(g, own, UINT64_MAX);
 }
 
-/* restarted: the run whose numbers are used again, or NULL. */
-static void begin_run(struct cluster_gaps *g, struct runs runs,
-                      const sluice_v1_ProducerRun *restarted, const struct block_range *r,
-                      struct applying *a)
+/* Short-lived producers share a quarter of the table, and displace only each other: first those
+ * that have ended, then idle ones, and else the newest, because an older one may go on. */
+static void limit_passing(struct cluster_gaps *g, uint64_t now_ns)
 {
+    uint32_t n = 0, found = 0;
+    uint64_t least = UINT64_MAX;
+
+    for (uint32_t at = 0; at < g->runs; at++) {
+        const sluice_v1_ProducerRun *run = &g->run[at];
+
+        if (run->unit != GAPS_BATCHES || !(run->has_ended || runs_is_brief(run, run->heard_ns)) ||
+            missing_has(g, run->id, 0, UINT64_MAX))
+            continue;
+        const uint64_t rank = run->has_ended                             ? run->id
+                              : run->heard_ns + RUNS_ACTIVE_NS <= now_ns ? run->id + INT64_MAX / 2
+                                                                         : UINT64_MAX - run->id;
+
+        found = rank < least ? at : found;
+        least = MIN(least, rank);
+        n++;
+    }
+    if (n >= PASSING_RUNS_MAX)
+        runs_remove(g, found);
+}
+
+/* restarted: the run whose numbers are used again, or NULL. Returns the new run, or NULL. */
+static sluice_v1_ProducerRun *begin_run(struct cluster_gaps *g, struct runs runs,
+                                        const sluice_v1_ProducerRun *restarted,
+                                        const struct block_range *r, struct applying *a)
+{
+    const bool is_client = (r->flags & RANGE_CLIENT) != 0;
     const sluice_v1_ProducerRun *newest = runs.from < runs.end ? &g->run[runs.end - 1] : NULL;
     sluice_v1_ProducerRun run = {
         .number = newest != NULL ? newest->number + 1 : 1,
@@ -199,20 +226,23 @@ static void begin_run(struct cluster_gaps *g, struct runs runs,
         .received = r->last - r->first + 1,
         .earliest_ns = r->earliest_ns,
         .latest_ns = r->latest_ns,
-        .began_ns = r->received_ns,
+        .began_ns = r->received_ns - (is_client ? MIN(r->run * NS_PER_MS, r->received_ns) : 0),
         .heard_ns = a->time_ns,
         .previous_ns = restarted != NULL ? latest_ns(restarted) : 0,
         .previous_highest = restarted != NULL ? restarted->highest : 0,
         .is_feed = (r->flags & RANGE_FEED) || (newest != NULL && newest->is_feed),
-        .is_jump = restarted == NULL && newest != NULL && r->first > newest->highest,
+        .is_jump = restarted == NULL && newest != NULL && r->first > newest->highest && !is_client,
+        .is_client = is_client,
     };
 
-    if (runs.end - runs.from >= PRODUCER_RUNS_MAX)
+    if (runs.end - runs.from >= PRODUCER_RUNS_MAX && !is_client) /* clients may share a name */
         (void)evict(g, runs, UINT64_MAX);
+    if (sources_are_listed(r) && g->runs - g->counts.streams >= PASSING_RUNS_MAX)
+        limit_passing(g, a->time_ns);
     if (g->runs - g->counts.streams == CLUSTER_RUNS_MAX) {
         if (!make_room(g, runs, a)) {
             g->counts.untracked += run.received;
-            return;
+            return NULL;
         }
         g->counts.evicted++;
     }
@@ -220,8 +250,11 @@ static void begin_run(struct cluster_gaps *g, struct runs runs,
     run.id = ++g->counts.runs;
     g->counts.received += run.received;
     g->counts.jumps += run.is_jump;
-    g->counts.restarts += run.number > 1 && !run.is_jump;
-    runs_insert(g, runs_of(g, r->producer).end, &run);
+    g->counts.restarts += run.number > 1 && !run.is_jump && !is_client;
+    const uint32_t at = runs_of(g, r->producer).end;
+
+    runs_insert(g, at, &run);
+    return &g->run[at];
 }
 
 /* One batch with an old number has looked like a restart, but the producer goes on where it was, or
@@ -231,7 +264,8 @@ static bool ends_false_restart(const struct cluster_gaps *g, struct runs runs,
 {
     const sluice_v1_ProducerRun *newest = runs.end - runs.from >= 2 ? &g->run[runs.end - 1] : NULL;
 
-    return newest != NULL && newest->lowest == newest->highest && r->first > newest->highest &&
+    return newest != NULL && !newest->is_client && !(r->flags & RANGE_CLIENT) &&
+           newest->lowest == newest->highest && r->first > newest->highest &&
            r->first - 1 > newest->highest && r->first > newest[-1].highest &&
            r->first - 1 - newest[-1].highest <= (r->first - newest->highest) / STRAY_PARTS &&
            (r->latest_ns != 0 ? r->earliest_ns >= newest->latest_ns
@@ -282,9 +316,32 @@ uint64_t runs_extend(struct cluster_gaps *g, sluice_v1_ProducerRun *run,
     return batches;
 }
 
+static bool is_client_heartbeat(const struct block_range *r)
+{
+    return (r->flags & RANGE_CLIENT) && (r->flags & RANGE_HEARTBEAT);
+}
+
+static void extend(struct cluster_gaps *g, sluice_v1_ProducerRun *run, const struct block_range *r,
+                   uint64_t now_ns)
+{
+    run->has_ended = run->is_client && (r->flags & RANGE_ENDS);
+    if (run->is_client) /* a retry from before its tracking began reveals no loss */
+        run->lowest = MIN(run->lowest, r->first);
+    if (!is_client_heartbeat(r)) {
+        g->counts.received += runs_extend(g, run, r, now_ns);
+        return;
+    }
+    if (r->last > run->highest)
+        runs_add_gap(g, run, run->highest, r->last + 1, latest_ns(run), r->received_ns, now_ns);
+    run->highest = MAX(run->highest, r->last);
+    run->heard_ns = now_ns;
+}
+
 static void receive(struct cluster_gaps *g, const struct block_range *r, struct applying *a)
 {
     struct runs runs = runs_of(g, r->producer);
+    sluice_v1_ProducerRun *run = NULL;
+    bool had_events = false;
     uint32_t at = 0;
 
     if (r->producer[0] == '\0' || r->last - r->first >= GAPS_JUMP)
@@ -295,17 +352,21 @@ static void receive(struct cluster_gaps *g, const struct block_range *r, struct 
         g->run[runs.end - 1].is_feed = true;
     switch (find_place(g, runs, r, &at)) {
     case IN_RUN:
-        g->counts.received += runs_extend(g, &g->run[at], r, a->time_ns);
+        run = &g->run[at];
+        had_events = run->latest_ns != 0;
+        extend(g, run, r, a->time_ns);
         break;
     case AFTER_RUN:
-        begin_run(g, runs, &g->run[at], r, a);
+        run = begin_run(g, runs, &g->run[at], r, a);
         break;
     case FAR_AWAY:
-        begin_run(g, runs, NULL, r, a);
+        run = is_client_heartbeat(r) ? NULL : begin_run(g, runs, NULL, r, a);
         break;
     case NOWHERE:
         break;
     }
+    if (run != NULL)
+        sources_note(g, run, r, had_events);
 }
 
 void gaps_receive(struct cluster_gaps *g, const struct block_range *r)
@@ -337,10 +398,13 @@ bool gaps_has(const struct cluster_gaps *g, const struct block_range *r)
     if (reopen_is_range(r))
         return reopen_is_listed(g, r);
     place = find_place(g, runs_of(g, r->producer), r, &at);
+    if (is_client_heartbeat(r))
+        return place != IN_RUN ||
+               (r->last <= g->run[at].highest && !sources_need(g, &g->run[at], r));
     if (place != IN_RUN)
         return place == NOWHERE && !(r->flags & RANGE_IF_FEED);
     return r->first >= g->run[at].lowest && r->last <= g->run[at].highest &&
-           !missing_has(g, g->run[at].id, r->first, r->last);
+           !missing_has(g, g->run[at].id, r->first, r->last) && !sources_need(g, &g->run[at], r);
 }
 
 /* --- records ---------------------------------------------------------------------------------- */
@@ -361,6 +425,16 @@ uint32_t gaps_ranges_of(const struct log_record *r, const void *payload, enum ga
     *ret_kind = head->kind;
     *ret = (const struct block_range *)(head + 1);
     return (uint32_t)((r->payload_bytes - sizeof *head) / sizeof **ret);
+}
+
+uint32_t gaps_keep_clients(struct block_range *range, uint32_t n)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < n; i++)
+        if (range[i].flags & RANGE_CLIENT)
+            range[kept++] = range[i];
+    return kept;
 }
 
 static void decide(struct cluster_gaps *g, const struct gaps_head *head,

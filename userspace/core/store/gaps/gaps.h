@@ -16,6 +16,8 @@
 #ifndef SLUICE_STORE_GAPS_GAPS_H
 #define SLUICE_STORE_GAPS_GAPS_H
 
+#include <string.h>
+
 #include "cluster/gaps.h"
 #include "cluster/log/block.h"
 #include "cluster/log/gaps_head.h"
@@ -28,6 +30,10 @@
 
 /* Further flags of a range, in a GAPS_OPEN. */
 enum { RANGE_STREAM = 4, RANGE_TIME = 8 };
+/* With RANGE_CLIENT, a range stands for the requests since the last one that had a receipt for
+ * stored events. `run` is then how many milliseconds earlier the run began, if that is known. A
+ * heartbeat has no numbers of its own, and says that the log should have the request `last`. */
+enum { RANGE_HEARTBEAT = 4, RANGE_ENDS = 8 };
 /* In a GAPS_ACCEPT: the open and accepted gaps of the range are false. */
 enum { RANGE_DISMISS = 32 };
 
@@ -57,6 +63,17 @@ static inline bool gaps_range_is_good(const struct block_range *r)
     return r->first <= r->last && r->producer[GAPS_PRODUCER_MAX] == '\0';
 }
 
+/* The source behind this name of the range, which is the producer's or a source's; or NULL. */
+static inline const char *gaps_next_source(const struct block_range *r, const char *name)
+{
+    const char *next = name + strlen(name) + 1;
+
+    return next < r->producer + GAPS_PRODUCER_MAX && *next != '\0' ? next : NULL;
+}
+
+/* Removes all other ranges, and returns the number of the rest. */
+uint32_t gaps_keep_clients(struct block_range *range, uint32_t n);
+
 /* Applies a committed record of any type. feeds may be NULL. */
 void gaps_apply(struct cluster_gaps *g, struct feed_producers *feeds, const struct log_record *r,
                 const void *payload);
@@ -64,7 +81,7 @@ void gaps_apply(struct cluster_gaps *g, struct feed_producers *feeds, const stru
 /* For a state that was loaded. feeds may be NULL. */
 void gaps_tell_feeds(const struct cluster_gaps *g, struct feed_producers *feeds);
 
-/* Would it change nothing to apply this range? */
+/* Would it change nothing worth an entry to apply this range? */
 bool gaps_has(const struct cluster_gaps *g, const struct block_range *range);
 
 /* Applies a range by itself, at the time of its arrival. */

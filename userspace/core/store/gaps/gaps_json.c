@@ -10,6 +10,7 @@
 
 #include "base/json/json_make.h"
 #include "base/text.h"
+#include "base/utf8.h"
 #include "store/gaps/list.h"
 #include "store/gaps/streams.h"
 
@@ -80,7 +81,7 @@ static json_t *gap_json(const sluice_v1_GapEntry *e)
 static json_t *run_json(const sluice_v1_RunEntry *e)
 {
     const sluice_v1_ProducerRun *r = &e->run;
-    const char *cause = r->is_jump ? "jump" : r->number > 1 ? "restart" : "start";
+    const char *cause = r->is_jump ? "jump" : r->number > 1 && !r->is_client ? "restart" : "start";
     json_t *o = JSON_MAKE(FIELDS(r, producer), MEMBER("run", r->number), MEMBER("cause", cause));
 
     return JSON_ADD(
@@ -88,7 +89,56 @@ static json_t *run_json(const sluice_v1_RunEntry *e)
         FIELDS(r, received), FIELDS(e, missing), MEMBER("open", e->gaps),
         MEMBER("unit", unit_json(r->unit)), MEMBER("began", time_json(r->began_ns)),
         MEMBER("heard", time_json(r->heard_ns)), MEMBER("from", time_json(r->earliest_ns)),
-        MEMBER("to", time_json(r->latest_ns)));
+        MEMBER("to", time_json(r->latest_ns)), MEMBER_IF(r->has_ended, "ended", r->has_ended));
+}
+
+/* Returns the page's entry i, or NULL if the query does not want it. */
+static json_t *entry_json(const sluice_v1_GapsResponse *page, pb_size_t i,
+                          const sluice_v1_QueryRequest *query)
+{
+    const bool is_run = page->runs_count > 0;
+    const uint64_t bits = is_run ? page->runs[i].source_bits : page->gaps[i].source_bits;
+
+    if (!gaps_bits_concern(page, bits, query) ||
+        !(is_run ? gaps_run_concerns(&page->runs[i].run, query, NULL)
+                 : gaps_entry_concerns(&page->gaps[i], query, NULL)))
+        return NULL;
+    json_t *sources = bits != 0 ? json_array() : NULL;
+
+    for (pb_size_t at = 0; at < page->sources_count; at++)
+        if (bits >> at & 1)
+            json_array_append_new(sources, json_string(page->sources[at]));
+    return JSON_ADD(is_run ? run_json(&page->runs[i]) : gap_json(&page->gaps[i]),
+                    MEMBER("sources", sources));
+}
+
+/* What the first page says of the request. */
+static json_t *verdict_json(const sluice_v1_GapsResponse *page, const sluice_v1_GapsRequest *q)
+{
+    const bool is_tracked = !page->is_untracked;
+    json_t *unknown = NULL;
+
+    if (page->lacks_producer || page->unknown_source[0] != '\0')
+        unknown = JSON_ADD(json_object(), MEMBER_IF(page->lacks_producer, "producer", q->producer),
+                           MEMBER_IF(!page->lacks_producer, "source", page->unknown_source),
+                           MEMBER_IF(page->nearest[0] != '\0', "nearest", page->nearest));
+    return JSON_ADD(JSON_MAKE(MEMBER("tracked", is_tracked)), MEMBER("unknown", unknown));
+}
+
+bool gaps_json_unknown(const json_t *all, char ret[GAPS_UNKNOWN_BYTES])
+{
+    const json_t *unknown = json_object_get(all, "unknown");
+    const char *producer = json_string_value(json_object_get(unknown, "producer"));
+    const char *nearest = json_string_value(json_object_get(unknown, "nearest"));
+
+    if (unknown == NULL)
+        return false;
+    snprintf(ret, GAPS_UNKNOWN_BYTES, "there is no tracked %s '%s'%s%s%s",
+             producer != NULL ? "producer or stream" : "source",
+             producer ?: json_string_value(json_object_get(unknown, "source")) ?: "",
+             nearest != NULL ? "; did you mean '" : "", nearest ?: "", nearest != NULL ? "'?" : "");
+    utf8_make_plain(ret);
+    return true;
 }
 
 int gaps_json(gaps_ask_fn ask, const void *arg, const sluice_v1_GapsRequest *request,
@@ -98,26 +148,31 @@ int gaps_json(gaps_ask_fn ask, const void *arg, const sluice_v1_GapsRequest *req
     const bool of_runs = request->kind >= sluice_v1_GapsRequest_Kind_RUNS;
     sluice_v1_GapsResponse *page = malloc(sizeof *page);
     sluice_v1_GapsRequest next = *request;
-    json_t *list = json_array();
+    json_t *list = json_array(), *verdict = NULL;
     bool more = false;
     int e = page != NULL && list != NULL ? 0 : -ENOMEM;
 
+    static_assert(sizeof next.sources == sizeof query->sources, "admin.options");
+    if (query != NULL) {
+        memcpy(next.sources, query->sources, sizeof next.sources);
+        next.sources_count = query->sources_count;
+    }
     while (e == 0 && !more) {
         e = ask(arg, &next, memset(page, 0, sizeof *page));
         for (pb_size_t i = 0; e == 0 && i < (of_runs ? page->runs_count : page->gaps_count); i++) {
             if (next.kind != request->kind && !gaps_is_accepted(&page->gaps[i]))
                 continue;
-            if (of_runs ? !gaps_run_concerns(&page->runs[i].run, query, NULL)
-                        : !gaps_entry_concerns(&page->gaps[i], query, NULL))
-                continue;
-            if (skip > 0)
+            json_t *entry = entry_json(page, i, query);
+
+            if (entry != NULL && skip > 0)
                 skip--;
-            else if (json_array_size(list) == limit)
+            else if (entry != NULL && json_array_size(list) == limit)
                 more = true;
-            else if (json_array_append_new(list, of_runs ? run_json(&page->runs[i])
-                                                         : gap_json(&page->gaps[i])) < 0)
+            else if (entry != NULL && json_array_append(list, entry) < 0)
                 e = -ENOMEM;
+            json_decref(entry);
         }
+        verdict = verdict ?: verdict_json(page, request);
         next.has_after = page->has_next;
         next.after = page->next;
         if (page->has_next)
@@ -132,8 +187,9 @@ int gaps_json(gaps_ask_fn ask, const void *arg, const sluice_v1_GapsRequest *req
         if (*ret != NULL && query != NULL)
             JSON_ADD(*ret, MEMBER("from", time_json(request->from_ns)),
                      MEMBER("to", time_json(request->to_ns)));
-        e = *ret != NULL ? 0 : -ENOMEM;
+        e = json_object_update(*ret, verdict) == 0 ? 0 : -ENOMEM;
     }
+    json_decref(verdict);
     json_decref(list);
     free(page);
     return e;

@@ -21,12 +21,17 @@ json_t *gaps_feeds_json(const sluice_v1_StatusResponse *s, uint64_t now_ns);
 typedef int (*gaps_ask_fn)(const void *arg, const sluice_v1_GapsRequest *request,
                            sluice_v1_GapsResponse *ret);
 
-/* Asks page by page, and makes {"totals", "gaps" or "runs", "more"} of at most `limit` items after
- * the first `skip`. With a query, only the items count that may have its events, and "from" and
- * "to" repeat the range. With with_accepted, the accepted gaps follow the open ones. Returns 0,
- * -ENOMEM or what ask() returned. */
+/* Asks page by page, and makes {"totals", "gaps" or "runs", "more", "tracked"} of at most `limit`
+ * items after the first `skip`. With a query, only the items count that may have its events, and
+ * "from" and "to" repeat the range. With with_accepted, the accepted gaps follow the open ones.
+ * Returns 0, -ENOMEM or what ask() returned. */
 int gaps_json(gaps_ask_fn ask, const void *arg, const sluice_v1_GapsRequest *request,
               const sluice_v1_QueryRequest *query, bool with_accepted, uint64_t skip,
               uint64_t limit, json_t **ret);
+
+/* Has the request of this result named a producer or source that is not tracked? Then ret gets a
+ * sentence with the nearest name. */
+#define GAPS_UNKNOWN_BYTES 200u
+bool gaps_json_unknown(const json_t *all, char ret[GAPS_UNKNOWN_BYTES]);
 
 #endif

@@ -7,16 +7,21 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/distance.h"
 #include "event/markout.h"
 #include "store/gaps/missing.h"
 #include "store/gaps/runs.h"
+#include "store/gaps/sources.h"
+#include "store/gaps/spans.h"
 #include "store/gaps/stream_name.h"
 #include "store/gaps/streams.h"
 #include "store/gaps/untracked.h"
 
 #define PERMANENT_NS (30 * NS_PER_S) /* less than the minute for which the alert SluiceGap waits */
 #define PAGE         (sizeof((sluice_v1_GapsResponse *)0)->gaps / sizeof(sluice_v1_GapEntry))
+#define PAGE_SOURCES 64u /* as many as source_bits has */
 
+static_assert(PAGE_SOURCES == pb_arraysize(sluice_v1_GapsResponse, sources), "admin.options");
 static_assert(PAGE == sizeof((sluice_v1_GapsResponse *)0)->runs / sizeof(sluice_v1_RunEntry),
               "admin.options");
 
@@ -89,7 +94,36 @@ static bool stream_concerns(const char *stream, const sluice_v1_QueryRequest *qu
                                        : stream_name_concerns(stream, query, watch);
 }
 
-/* A producer's batch may have any event. */
+static bool reads_source(const sluice_v1_QueryRequest *query, const char *source)
+{
+    for (pb_size_t i = 0; i < query->sources_count; i++)
+        if (strcmp(query->sources[i], source) == 0)
+            return true;
+    return query->sources_count == 0;
+}
+
+/* May a producer's gap lack events of the query's sources? Any stream's gap passes. */
+static bool has_source_of(const struct cluster_gaps *g, const sluice_v1_Gap *gap,
+                          const sluice_v1_QueryRequest *query)
+{
+    const char *source[SOURCES_NAMED_MAX];
+    const uint32_t n = query != NULL ? sources_of(g, gap->run_id, gap, source) : 0;
+
+    for (uint32_t i = 0; i < n; i++)
+        if (reads_source(query, source[i]))
+            return true;
+    return n == 0;
+}
+
+bool gaps_bits_concern(const sluice_v1_GapsResponse *page, uint64_t source_bits,
+                       const sluice_v1_QueryRequest *query)
+{
+    for (pb_size_t i = 0; query != NULL && i < page->sources_count; i++)
+        if ((source_bits >> i & 1) && reads_source(query, page->sources[i]))
+            return true;
+    return query == NULL || source_bits == 0;
+}
+
 bool gaps_run_concerns(const sluice_v1_ProducerRun *run, const sluice_v1_QueryRequest *query,
                        const struct watch_list *watch)
 {
@@ -110,7 +144,8 @@ static uint32_t count_for_query(const struct cluster_gaps *g, const struct gaps_
 
         for (uint32_t i = missing_find(g, run->id, 0); missing_is_at(g, i, run->id, UINT64_MAX);
              i++)
-            during += g->gap[i].is_open && is_during(&g->gap[i], q->from_ns, q->to_ns);
+            during += g->gap[i].is_open && is_during(&g->gap[i], q->from_ns, q->to_ns) &&
+                      has_source_of(g, &g->gap[i], q->query);
         if (during > 0 && gaps_run_concerns(run, q->query, q->watch))
             n += during;
     }
@@ -136,7 +171,7 @@ static uint32_t count_accepted(const struct cluster_gaps *g, const struct gaps_q
 
     for (const sluice_v1_GapEntry *e = g->closed; e < g->closed + g->closed_n; e++)
         n += gaps_is_accepted(e) && is_during(&e->gap, q->from_ns, q->to_ns) &&
-             gaps_entry_concerns(e, q->query, q->watch);
+             gaps_entry_concerns(e, q->query, q->watch) && has_source_of(g, &e->gap, q->query);
     return n;
 }
 
@@ -254,7 +289,8 @@ uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q)
         for (uint32_t i = missing_find(g, run->id, 0); missing_is_at(g, i, run->id, UINT64_MAX);
              i++)
             n += (g->gap[i].is_open || run->unit == sluice_v1_GapUnit_MILLISECONDS) &&
-                 is_during(&g->gap[i], q->from_ns + is_own, q->to_ns);
+                 is_during(&g->gap[i], q->from_ns + is_own, q->to_ns) &&
+                 has_source_of(g, &g->gap[i], q->query);
         n += q->source != NULL && has_stopped(g, run, q, is_own);
         if (is_own && q->heard_ns != NULL)
             *q->heard_ns = run->heard_ns;
@@ -262,7 +298,8 @@ uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q)
             *q->feeds = feeds_count(g, q->source, q->feeds_ns);
     }
     for (const sluice_v1_GapEntry *e = g->closed; e < g->closed + g->closed_n; e++)
-        n += gaps_is_accepted(e) && accepted_concerns_book(e, q, own);
+        n += gaps_is_accepted(e) && accepted_concerns_book(e, q, own) &&
+             has_source_of(g, &e->gap, q->query);
     return n;
 }
 
@@ -289,13 +326,33 @@ static bool page_takes(const sluice_v1_GapsRequest *q, const char *producer, uin
 
     if (q->has_after && (order < 0 || (order == 0 && number <= c->number)))
         return false;
-    ret->has_next = ret->gaps_count + ret->runs_count == PAGE;
+    ret->has_next = ret->gaps_count + ret->runs_count == PAGE ||
+                    ret->sources_count + SOURCES_NAMED_MAX > PAGE_SOURCES;
     if (ret->has_next)
         return false;
     strcpy(ret->next.producer, producer);
     ret->next.run = run;
     ret->next.number = number;
     return true;
+}
+
+/* Adds the sources of a gap or run to the page, and returns their bits. */
+static uint64_t page_sources(const struct cluster_gaps *g, uint64_t run_id,
+                             const sluice_v1_Gap *gap, sluice_v1_GapsResponse *ret)
+{
+    const char *source[SOURCES_NAMED_MAX];
+    uint64_t bits = 0;
+
+    for (uint32_t i = 0, n = sources_of(g, run_id, gap, source); i < n; i++) {
+        pb_size_t at = 0;
+
+        while (at < ret->sources_count && strcmp(ret->sources[at], source[i]) != 0)
+            at++;
+        if (at == ret->sources_count)
+            strcpy(ret->sources[ret->sources_count++], source[i]);
+        bits |= UINT64_C(1) << at;
+    }
+    return bits;
 }
 
 static void list_closed(const struct cluster_gaps *g, const sluice_v1_GapsRequest *q,
@@ -305,8 +362,10 @@ static void list_closed(const struct cluster_gaps *g, const sluice_v1_GapsReques
         const sluice_v1_GapEntry *e = &g->closed[i];
 
         if (is_wanted_entry(q, e) && is_during(&e->gap, q->from_ns, q->to_ns) &&
-            page_takes(q, "", 0, g->counts.closed - g->closed_n + i, ret))
-            ret->gaps[ret->gaps_count++] = *e;
+            page_takes(q, "", 0, g->counts.closed - g->closed_n + i, ret)) {
+            ret->gaps[ret->gaps_count] = *e;
+            ret->gaps[ret->gaps_count++].source_bits = page_sources(g, e->gap.run_id, &e->gap, ret);
+        }
     }
 }
 
@@ -329,13 +388,107 @@ static void list_run(const struct cluster_gaps *g, const sluice_v1_ProducerRun *
 
             *e = (sluice_v1_GapEntry){ .run = run->number, .has_gap = true, .gap = *gap };
             memcpy(e->producer, run->producer, sizeof e->producer);
+            e->source_bits = page_sources(g, run->id, gap, ret);
         }
     }
     if ((q->kind == sluice_v1_GapsRequest_Kind_RUNS ||
          (q->kind == sluice_v1_GapsRequest_Kind_RUNS_WITH_GAPS && sum.gaps > 0 &&
           run->unit == GAPS_BATCHES)) &&
-        page_takes(q, run->producer, run->number, 0, ret))
+        page_takes(q, run->producer, run->number, 0, ret)) {
+        sum.source_bits = page_sources(g, run->id, NULL, ret);
         ret->runs[ret->runs_count++] = sum;
+    }
+}
+
+/* What is known of the names and the range of a request. */
+struct search {
+    const sluice_v1_GapsRequest *q;
+    const char *wanted;
+    bool is_known, is_tracked;
+};
+
+static void note_time(struct search *s, uint64_t from_ns, uint64_t to_ns)
+{
+    s->is_known = true;
+    s->is_tracked |= is_during(&(sluice_v1_Gap){ .from_ns = from_ns, .to_ns = to_ns },
+                               s->q->from_ns, s->q->to_ns);
+}
+
+/* A run is tracked in the times of its events, and while it lives. */
+static void note_run(struct search *s, const sluice_v1_ProducerRun *run)
+{
+    note_time(s, run->began_ns, run->heard_ns);
+    if (run->latest_ns != 0)
+        note_time(s, run->earliest_ns, run->latest_ns);
+}
+
+static void note_span(void *arg, const sluice_v1_Span *span)
+{
+    struct search *s = arg;
+
+    s->is_known = true;
+    if (span->kind == sluice_v1_Span_Kind_WATCHED && s->q->producer[0] == '\0')
+        note_time(s, span->from_ns, span->to_ns);
+}
+
+static void note_name(struct search *s, const char *name, char nearest[static 65])
+{
+    if (name[0] != '*' &&
+        (nearest[0] == '\0' || name_distance(s->wanted, name) < name_distance(s->wanted, nearest)))
+        strcpy(nearest, name);
+}
+
+/* A run that has not listed its sources may write any, but does not vouch for one. */
+static void judge_source(const struct cluster_gaps *g, struct search *s,
+                         sluice_v1_GapsResponse *ret)
+{
+    char name[sizeof ret->nearest];
+
+    spans_visit(g, s->wanted, note_span, s);
+    for (const sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs; run++) {
+        if (!sources_has(g, run->id, s->wanted) &&
+            (run->unit == GAPS_BATCHES ||
+             !stream_name_read(run->producer, s->wanted, &(sluice_v1_Span){ .type = 0 })))
+            continue;
+        s->is_known = true;
+        if (is_wanted(s->q, run->producer))
+            note_run(s, run);
+    }
+    if (s->is_known || ret->unknown_source[0] != '\0' || ret->lacks_producer)
+        return;
+    strcpy(ret->unknown_source, s->wanted);
+    for (uint32_t i = 0; i < g->spans + g->sources; i++)
+        note_name(s, i < g->spans ? g->span[i].source : g->source[i - g->spans].source,
+                  ret->nearest);
+    for (const sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs; run++) {
+        snprintf(name, sizeof name, "%.*s", (int)strcspn(run->producer, "/"), run->producer);
+        if (run->unit != GAPS_BATCHES && strcmp(name, ret->nearest) != 0)
+            note_name(s, name, ret->nearest);
+    }
+}
+
+static void judge_request(const struct cluster_gaps *g, const sluice_v1_GapsRequest *q,
+                          sluice_v1_GapsResponse *ret)
+{
+    struct search s = { .q = q, .wanted = q->producer };
+
+    for (const sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs; run++)
+        if (is_wanted(q, run->producer))
+            note_run(&s, run);
+    for (const sluice_v1_GapEntry *e = g->closed; e < g->closed + g->closed_n; e++)
+        if (is_wanted(q, e->producer))
+            note_time(&s, e->gap.from_ns, e->gap.to_ns);
+    for (uint32_t i = 0; q->producer[0] == '\0' && i < g->spans; i++)
+        note_span(&s, &g->span[i]);
+    ret->is_untracked = !s.is_tracked;
+    ret->lacks_producer = !s.is_known && q->producer[0] != '\0';
+    for (uint32_t i = 0; ret->lacks_producer && i < g->runs; i++)
+        note_name(&s, g->run[i].producer, ret->nearest);
+    for (pb_size_t i = 0; i < q->sources_count; i++) {
+        s = (struct search){ .q = q, .wanted = q->sources[i] };
+        judge_source(g, &s, ret);
+        ret->is_untracked |= !s.is_tracked;
+    }
 }
 
 void gaps_list(const struct cluster_gaps *g, const sluice_v1_GapsRequest *request, uint64_t now_ns,
@@ -343,6 +496,8 @@ void gaps_list(const struct cluster_gaps *g, const sluice_v1_GapsRequest *reques
 {
     ret->has_status = true;
     gaps_status(g, now_ns, &ret->status);
+    if (!request->has_after)
+        judge_request(g, request, ret);
     if (request->kind == sluice_v1_GapsRequest_Kind_CLOSED) {
         list_closed(g, request, ret);
         return;

@@ -34,7 +34,7 @@ struct gaps_question {
     uint64_t now_ns;      /* if set, the time beyond a stream that has stopped is a gap, too */
     uint64_t *covered_ns; /* if set, it is lowered to where the book's streams of times end */
     uint64_t newest_ns;   /* of the book's last event, which was read after now_ns */
-    /* Without a symbol: if set, only the streams count of which this query may read events. */
+    /* If set, only producers of its sources count, and without a symbol only its streams. */
     const sluice_v1_QueryRequest *query;
     const struct watch_list *watch; /* beside that query; may be NULL, here and below */
     uint64_t *heard_ns; /* if set, it gets the time of the last report of the book's own stream */
@@ -48,7 +48,11 @@ struct gaps_question gaps_question_of(const sluice_v1_QueryRequest *query,
                                       const struct watch_list *watch);
 uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q);
 
-/* May the run or the gap have events of the query's sources, symbols and types? NULL: of any. */
+/* May an entry of the page with these source_bits have events of the query's sources? */
+bool gaps_bits_concern(const sluice_v1_GapsResponse *page, uint64_t source_bits,
+                       const sluice_v1_QueryRequest *query);
+/* May the run or the gap have events of the query's sources, symbols and types, as far as its name
+ * tells? NULL: of any. */
 bool gaps_run_concerns(const sluice_v1_ProducerRun *run, const sluice_v1_QueryRequest *query,
                        const struct watch_list *watch);
 bool gaps_entry_concerns(const sluice_v1_GapEntry *e, const sluice_v1_QueryRequest *query,

@@ -175,6 +175,10 @@ static void forget_closed(struct cluster_gaps *g)
 
         for (uint32_t i = 1; i + 1 < old; i++)
             at = time_between(&e[i]) < time_between(&e[at]) ? i : at;
+        if (g->sources > 0 && e[at].gap.unit == GAPS_BATCHES) /* it may be of any source */
+            e[at].gap.found_ns = e[at].gap.run_id != e[at + 1].gap.run_id
+                                     ? 0
+                                     : MIN(e[at].gap.found_ns, e[at + 1].gap.found_ns);
         closed_join(&e[at], &e[at + 1]);
         memmove(&e[at + 1], &e[at + 2], (--kept - at - 1) * sizeof *e);
     }

@@ -11,6 +11,17 @@
 #include "store/gaps/missing.h"
 
 #define RUNS_ACTIVE_NS (600 * NS_PER_S)
+#define RUNS_BRIEF_NS  NS_PER_S
+
+/* The runs of one producer, oldest first. */
+struct runs {
+    uint32_t from, end;
+};
+
+static inline bool runs_is_brief(const sluice_v1_ProducerRun *run, uint64_t heard_ns)
+{
+    return heard_ns < run->began_ns + RUNS_BRIEF_NS;
+}
 
 /* The place of the first run with this name, or for one. A stream comes before a producer. */
 static inline uint32_t runs_find(const struct cluster_gaps *g, const char *name)

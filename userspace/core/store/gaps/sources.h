@@ -12,7 +12,7 @@
 #ifndef SLUICE_STORE_GAPS_SOURCES_H
 #define SLUICE_STORE_GAPS_SOURCES_H
 
-#include "cluster/gaps.h"
+#include "store/gaps/gaps.h"
 
 #define SOURCES_NAMED_MAX 32u
 
@@ -21,5 +21,19 @@
  * The names are borrowed from g. */
 uint32_t sources_of(const struct cluster_gaps *g, uint64_t run_id, const sluice_v1_Gap *gap,
                     const char *ret[SOURCES_NAMED_MAX]);
+bool sources_has(const struct cluster_gaps *g, uint64_t run_id, const char *source);
+
+static inline bool sources_are_listed(const struct block_range *r)
+{
+    return gaps_next_source(r, r->producer) != NULL || (r->flags & RANGE_MORE_SOURCES);
+}
+
+/* Takes the sources of a range that the run has just taken, and extends the run's spans.
+ * had_events: the run had some before that range. */
+void sources_note(struct cluster_gaps *g, const sluice_v1_ProducerRun *run,
+                  const struct block_range *r, bool had_events);
+/* Is this a heartbeat that extends the run's spans enough to be worth an entry? */
+bool sources_need(const struct cluster_gaps *g, const sluice_v1_ProducerRun *run,
+                  const struct block_range *r);
 
 #endif

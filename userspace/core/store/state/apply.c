@@ -385,7 +385,7 @@ static int store_admit(void *arg, struct block *b, uint64_t index)
             continue;
         admit_exception(b, i, &s->first[i]);
         if (b->verdict[i] == VERDICT_REFUSED) /* or the log would say that its batch has arrived */
-            b->ranges = 0;
+            b->ranges = gaps_keep_clients(b->range, b->ranges);
         if (b->verdict[i] == VERDICT_CONFLICT)
             block_set_first(b, i, s->first[i].index, s->first[i].slot);
         if (b->wait_index < s->first[i].index)

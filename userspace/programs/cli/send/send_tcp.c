@@ -315,7 +315,10 @@ static int client_open(struct send_tcp *t)
     options.arg = t;
     t->client_options = options;
     t->begun_ns = clock_monotonic_ns();
+    const bool is_live = !o->history && !o->replaces && o->producer[0] != '\0' && o->files_n > 0 &&
+                         send_file_is_pipe(o->files[0]);
     int rc = o->is_replay ? sluice_open_for_copies(&t->client, &options)
+             : is_live    ? sluice_open_for_feed(&t->client, &options, o->format_name)
                           : sluice_open_for_format(&t->client, &options, o->format_name);
 
     if (rc == 0) {

@@ -381,7 +381,8 @@ static int save_waiting(struct reporter *r)
     uint32_t n = 0;
 
     for (const struct worker_range *x = r->waiting; x < r->waiting + r->waiting_n; x++) {
-        if (!x->is_on_disk && (is_of_heartbeats(x) || reopen_is_range(&x->range)))
+        if (!x->is_on_disk && !(x->range.flags & RANGE_CLIENT) &&
+            (is_of_heartbeats(x) || reopen_is_range(&x->range)))
             r->received.range[n++] = x->range;
     }
     r->waiting_n = 0;

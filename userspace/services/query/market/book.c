@@ -494,6 +494,7 @@ static int check_gaps(struct rebuilding *r, uint64_t began_ns)
                                    .symbol = q->symbol[0].text,
                                    .covered_ns = &covered_ns,
                                    .newest_ns = r->newest.out.time_ns,
+                                   .query = asked,
                                    .is_untracked = &is_untracked };
     struct query_name chosen = { 0 };
 

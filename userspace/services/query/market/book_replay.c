@@ -436,7 +436,8 @@ int book_replay_begin(struct market *m, uint64_t from_ns, uint32_t books)
     /* A rebuild would tell of producers' gaps since the snapshots, too. */
     if (l.from_ns < from_ns && gaps->count != NULL) {
         const uint32_t n =
-            gaps->count(gaps->arg, &(struct gaps_question){ l.from_ns, from_ns, .symbol = "" });
+            gaps->count(gaps->arg, &(struct gaps_question){ l.from_ns, from_ns, .symbol = "",
+                                                            .query = m->request });
 
         m->result->gaps = MAX(m->result->gaps, n);
     }

@@ -10,18 +10,22 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/distance.h"
 #include "base/json/json_make.h"
 #include "base/protobuf/field_walk.h"
 #include "base/text.h"
 #include "net/admin_frame.h"
 #include "net/http/http_query.h"
 #include "net/fault.h"
+#include "query/answer/live.h"
 #include "serve/cluster/state.h"
 #include "serve/health/state_json.h"
 #include "serve/http/parameters.h"
 #include "serve/http/task_answer.h"
 #include "store/gaps/gaps_json.h"
 #include "telemetry/refusals.h"
+
+#define SOURCES_MS 1000u /* for listing the sources of the log */
 
 /* --- the cluster ------------------------------------------------------------------------------ */
 
@@ -227,6 +231,84 @@ int http_ask_gaps(const void *source, const sluice_v1_GapsRequest *request,
     return e;
 }
 
+/* An answer about a source that nothing tracks. Only the indexes tell whether the source exists. */
+struct source_check {
+    struct task_answer base;
+    const struct admin_source *node;
+    struct live_query query;
+    json_t *all, *unknown; /* the second is a member of the first */
+    bool exists;
+};
+
+static int source_seen(void *arg, const sluice_v1_QueryCount *count)
+{
+    struct source_check *s = arg;
+    const char *wanted = json_string_value(json_object_get(s->unknown, "source"));
+    const char *nearest = json_string_value(json_object_get(s->unknown, "nearest"));
+
+    s->exists |= strcmp(count->name, wanted) == 0;
+    if (nearest == NULL || name_distance(wanted, count->name) < name_distance(wanted, nearest))
+        json_object_set_new(s->unknown, "nearest", json_string(count->name));
+    return 0;
+}
+
+static void source_run(struct task *t)
+{
+    struct source_check *s = (struct source_check *)t;
+    const struct answer_sink sink = { .arg = s, .count = source_seen };
+
+    live_query_slice(&s->query, &s->node->log, s->node->parts, &t->stop, &sink);
+}
+
+static void source_free(struct task *t)
+{
+    live_query_fini(&((struct source_check *)t)->query);
+    json_decref(((struct source_check *)t)->all);
+    free(t);
+}
+
+static void source_finish(struct task_answer *t, struct http_connection *c)
+{
+    struct source_check *s = (struct source_check *)t;
+    char error[GAPS_UNKNOWN_BYTES];
+
+    if (!s->exists && s->query.result == 0 && !s->query.end.late &&
+        gaps_json_unknown(s->all, error)) {
+        http_refuse(c, 400, "%s", error);
+        return;
+    }
+    json_object_del(s->all, "unknown");
+    http_answer_json(c, json_incref(s->all), "the gaps", 0);
+}
+
+/* Takes `all`. The source * asks for the gaps that concern every source. */
+static void answer_checked(struct http_answerer *a, struct http_connection *c, json_t *all, int e)
+{
+    json_t *unknown = json_object_get(all, "unknown");
+    const char *source = json_string_value(json_object_get(unknown, "source"));
+    char error[GAPS_UNKNOWN_BYTES];
+    struct source_check *s;
+
+    if (source == NULL && gaps_json_unknown(all, error)) {
+        http_refuse(c, 400, "%s", error);
+        json_decref(all);
+    } else if (source == NULL || strcmp(source, "*") == 0 || (s = malloc(sizeof *s)) == NULL) {
+        json_object_del(all, "unknown");
+        http_answer_json(c, all, "the gaps", e);
+    } else {
+        *s = (struct source_check){
+            .base = { .task = { .run = source_run, .free = source_free }, .finish = source_finish },
+            .node = &a->config->source,
+            .query.request = { .what = sluice_v1_QueryRequest_What_BY_SOURCE,
+                               .timeout_ms = SOURCES_MS,
+                               .as_sent = true },
+            .all = all,
+            .unknown = unknown,
+        };
+        http_answer_by_task(a, c, &s->base);
+    }
+}
+
 void http_answer_gaps(struct http_answerer *a, struct http_connection *c)
 {
     const struct parameters_from from = { .query = c->request.query,
@@ -244,7 +326,7 @@ void http_answer_gaps(struct http_answerer *a, struct http_connection *c)
     }
     e = gaps_json(http_ask_gaps, &a->config->source, &asked.request, &asked.query, !asked.has_kind,
                   asked.skip, asked.limit, &all);
-    http_answer_json(c, state_json_note_lag(all, lag_ns), "the gaps", e);
+    answer_checked(a, c, state_json_note_lag(all, lag_ns), e);
 }
 
 /* A blocked node cannot read its feeds, and must not claim that there are none. */

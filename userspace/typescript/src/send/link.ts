@@ -6,6 +6,7 @@ import type { Connection } from '../net/connection.js';
 import { backoffMs, type Clock, sleep } from '../wait.js';
 import type { Outbox } from './outbox.js';
 import { reasonName } from './receipt.js';
+import type { Run } from './run.js';
 import { type SendSettings, Session } from './session.js';
 
 /** Pings keep a running process from being without input for this long. */
@@ -30,6 +31,7 @@ export class Link {
     private readonly outbox: Outbox,
     private readonly clock: Clock,
     private readonly settings: SendSettings,
+    private readonly tracked: Run,
   ) {}
 
   /** Sends a full batch at once, and other events at the end of this turn of the event loop. */
@@ -50,8 +52,9 @@ export class Link {
     this.#warnOfRefusals();
   }
 
-  /** Returns a new error that says why events get no receipts. */
+  /** Returns a new error that says why events get no receipts, and are given up. */
   deadlineError(): SluiceError {
+    this.tracked.begin();
     const prefix = `no receipt within ${this.cluster.deadlineMs} ms`;
     if (!this.#session) {
       const Kind = this.#error instanceof AuthError ? AuthError : UnavailableError;
@@ -64,7 +67,7 @@ export class Link {
 
   close(): void {
     this.#closed.abort();
-    this.#session?.connection.close();
+    this.#session?.close();
   }
 
   /** Returns when there is neither a connection nor an event to send. */
@@ -84,7 +87,7 @@ export class Link {
   async #use(connection: Connection): Promise<void> {
     connection.unref();
     this.typeNames = connection.typeNames;
-    this.#session = new Session(connection, this.outbox, this.clock, this.settings, this.#wantsTypes);
+    this.#session = new Session(connection, this.outbox, this.clock, this.settings, this.tracked, this.#wantsTypes);
     const reason = await this.#session.run();
     if (this.#session.hasProgressed) this.#failures = 0;
     this.#wantsTypes = this.#session.wantsTypes;

@@ -13,6 +13,7 @@ import { Clock, onAbort, throwIfAborted, TICK_MS } from '../wait.js';
 import { watchExit } from './exit.js';
 import { Link } from './link.js';
 import { Outbox } from './outbox.js';
+import { Run } from './run.js';
 import type { SendSettings } from './session.js';
 import type { ProducerOptions, Receipt } from './types.js';
 
@@ -54,11 +55,12 @@ export class Producer implements AsyncDisposable {
   /** Connects to the first node that responds. Fails as soon as every address has failed once. */
   static async connect(options: ProducerOptions = {}): Promise<Producer> {
     checkOptions(options, RULES);
-    const cluster = new Cluster(options, { producer: options.name ?? 'typescript', history: options.history });
-    return new Producer(cluster, await cluster.connect(options.signal), options);
+    const run = new Run({ producer: options.name ?? 'typescript', history: options.history });
+    const cluster = new Cluster(options, run.hello);
+    return new Producer(cluster, await cluster.connect(options.signal), run, options);
   }
 
-  private constructor(cluster: Cluster, connection: Connection, options: ProducerOptions) {
+  private constructor(cluster: Cluster, connection: Connection, run: Run, options: ProducerOptions) {
     this.#cluster = cluster;
     this.#settings = {
       durability: options.durability ? DURABILITIES[options.durability] : pb.Durability.DURABILITY_UNSPECIFIED,
@@ -66,7 +68,7 @@ export class Producer implements AsyncDisposable {
       windowBytes: options.windowBytes ?? 16 * 1024 * 1024,
       windowBatches: options.windowBatches ?? 64,
     };
-    this.#link = new Link(cluster, this.#outbox, this.#clock, this.#settings);
+    this.#link = new Link(cluster, this.#outbox, this.#clock, this.#settings, run);
     void this.#link.run(connection);
   }
 

@@ -12,6 +12,7 @@ import { pb, toNumber } from '../protobuf.js';
 import { backoffMs, type Clock } from '../wait.js';
 import type { Entry, Outbox } from './outbox.js';
 import { type Outcome, readReceipt, reasonName, refusalDetails, TRANSIENT } from './receipt.js';
+import type { Run } from './run.js';
 
 const FRAME_OVERHEAD_BYTES = 32;
 const PING_MS = 5000;
@@ -46,7 +47,6 @@ export class Session {
   readonly #inFlight = new Map<number, Batch>();
   #eventsInFlight = 0;
   #bytesInFlight = 0;
-  #request = 0;
   #epoch: number;
   #batchEventsMax: number;
   readonly #batchBytesMax: number;
@@ -63,6 +63,7 @@ export class Session {
     private readonly outbox: Outbox,
     private readonly clock: Clock,
     private readonly settings: SendSettings,
+    private readonly tracked: Run,
     wereTypesWanted: boolean,
   ) {
     const areTypesFresh = wereTypesWanted && !connection.welcome.typesMayBeOld;
@@ -101,7 +102,7 @@ export class Session {
     if (this.#inFlight.size >= batchesMax || this.#backoff || !this.connection.isOpen) return false;
     const batch = this.#takeBatch();
     if (batch.entries.length === 0) return false;
-    const request = ++this.#request;
+    const request = ++this.tracked.request;
     this.#inFlight.set(request, batch);
     this.#eventsInFlight += batch.entries.length;
     this.#bytesInFlight += batch.bytes;
@@ -117,8 +118,18 @@ export class Session {
       this.connection.close(`no receipt for ${RECEIPT_MS_MAX / 1000} s`);
     } else if (this.connection.silentMs >= PING_MS && nowMs - this.#pingedMs >= PING_MS) {
       this.#pingedMs = nowMs;
-      this.connection.send({ ping: { nonce: 1 } });
+      this.connection.send({ ping: { nonce: 1, presence: this.#isIdle ? pb.Ping.Presence.IDLE : undefined } });
     }
+  }
+
+  close(): void {
+    if (this.#isIdle) this.connection.send({ ping: { presence: pb.Ping.Presence.ENDS } });
+    this.connection.close();
+  }
+
+  get #isIdle(): boolean {
+    const isTracked = Boolean(this.tracked.hello.run && this.tracked.hello.stored);
+    return isTracked && this.outbox.events === 0 && this.#inFlight.size === 0 && this.retryReason === undefined;
   }
 
   #takeBatch(): Batch {
@@ -160,6 +171,7 @@ export class Session {
     if (!batch) throw new Error('a receipt for an unknown batch');
     this.#epoch = toNumber(receipt.epoch) || this.#epoch; // a receipt for only duplicates has no epoch
     const outcomes = readReceipt(receipt, batch.entries, this.#epoch);
+    this.tracked.takeReceipt(receipt);
     this.#inFlight.delete(request);
     this.#eventsInFlight -= batch.entries.length;
     this.#bytesInFlight -= batch.bytes;
@@ -192,7 +204,7 @@ export class Session {
 
   #retryLater(reason: pb.Reason, batch: Batch): void {
     this.retryReason = reason;
-    this.#refusedRequest = this.#request;
+    this.#refusedRequest = this.tracked.request;
     if (reason === pb.Reason.BATCH_TOO_LARGE) {
       this.#batchEventsMax = Math.min(this.#batchEventsMax, Math.ceil(batch.entries.length / 2));
       return;

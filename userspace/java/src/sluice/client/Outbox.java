@@ -15,6 +15,7 @@ import sluice.client.errors.SluiceException;
 import sluice.client.errors.WindowFullException;
 import sluice.client.internal.AwakeClock;
 import sluice.client.internal.Log;
+import sluice.client.internal.Run;
 import sluice.client.internal.WireProto.ServerFrame;
 import sluice.client.internal.WireProto.Welcome;
 
@@ -37,6 +38,7 @@ final class Outbox {
     private final Condition hasResults = lock.newCondition();
     private final Condition hasPublished = lock.newCondition();
     private final Queue<Pending> window = new ArrayDeque<>();
+    private final Run run = new Run();
     private final Limits limits;
     private final Failures failures;
     private final LongSupplier clock;
@@ -153,6 +155,7 @@ final class Outbox {
         try {
             if (frame.hasReceipt()) {
                 batcher.onReceipt(frame.getReceipt(), clock.getAsLong());
+                run.onReceipt(frame.getReceipt());
                 wakeWriter();
             }
             if (batcher.isReceiptOverdue(clock.getAsLong())) {
@@ -170,6 +173,20 @@ final class Outbox {
 
     void onDisconnected(Exception cause) {
         locked(() -> batcher.onDisconnected(cause));
+    }
+
+    Run run() {
+        return run;
+    }
+
+    /** Returns whether the run has stored events, and each later one has its result. */
+    boolean isIdle() {
+        lock.lock();
+        try {
+            return run.hasStored() && window.stream().allMatch(Pending::isSettled);
+        } finally {
+            lock.unlock();
+        }
     }
 
     void requestPing() {
@@ -232,13 +249,18 @@ final class Outbox {
 
     /** The events share two exceptions, because a stack trace for each would need more memory than the window. */
     private void failUpTo(long acceptedAt, SluiceException notStored, SluiceException mayBeStored) {
+        boolean hasGivenUp = false;
         for (Pending event : window) {
             if (event.acceptedAt > acceptedAt) {
                 break;
             }
             if (!event.isSettled()) {
+                hasGivenUp = true;
                 event.fail(event.isInFlight || event.mayBeStored ? mayBeStored : notStored);
             }
+        }
+        if (hasGivenUp) {
+            run.begin();
         }
         batcher.dropExpired();
         wakeCallbacks();

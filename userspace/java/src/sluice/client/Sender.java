@@ -21,7 +21,6 @@ import sluice.client.internal.WireProto.ServerFrame;
  * deadline, also while the reader is connecting. Callbacks run on none of these threads.
  */
 final class Sender {
-    private static final ClientFrame PING = ClientFrame.newBuilder().setPing(Ping.newBuilder().setNonce(1)).build();
     private static final int PING_MS = 5000;
 
     private final Outbox outbox;
@@ -58,7 +57,15 @@ final class Sender {
         timer.start();
     }
 
-    void stop() {
+    /** Only an idle producer announces its end, because any other write could block. */
+    synchronized void stop() {
+        if (!isStopped && outbox.isIdle()) {
+            try {
+                ping(Ping.Presence.ENDS);
+            } catch (IOException e) {
+                Log.debug("cannot announce the producer's end: " + Log.describe(e));
+            }
+        }
         isStopped = true;
         reader.interrupt();
         timer.interrupt();
@@ -140,12 +147,16 @@ final class Sender {
         outbox.onFrame(ServerFrame.getDefaultInstance());
     }
 
+    private void ping(Ping.Presence presence) throws IOException {
+        connection.write(ClientFrame.newBuilder().setPing(Ping.newBuilder().setNonce(1).setPresence(presence)).build());
+    }
+
     private void write() throws InterruptedException {
         try {
             while (true) {
                 Flight batch = outbox.takeBatch();
                 if (batch == null) {
-                    connection.write(PING);
+                    ping(outbox.isIdle() ? Ping.Presence.IDLE : Ping.Presence.BUSY);
                 } else {
                     connection.write(batch.encode(durability));
                 }

@@ -52,7 +52,8 @@ public final class SluiceProducer implements AutoCloseable {
         maxBlockNs = options.maxBlockNs;
         outbox = new Outbox(new Outbox.Limits(options.windowEvents, options.windowBytes, options.windowBatches),
             failures, new AwakeClock(System::nanoTime));
-        Dialer dialer = new Dialer(cluster, Hello.newBuilder().setHistory(options.history).setTypesWanted(true));
+        Dialer dialer = new Dialer(cluster, Hello.newBuilder().setHistory(options.history).setTypesWanted(true),
+            outbox.run());
         types = new TypeNames(cluster);
         sender = new Sender(outbox, dialer, types, options.durability, cluster.deadlineNs());
         Threads.addHook(exitHook);

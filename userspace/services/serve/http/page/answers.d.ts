@@ -49,7 +49,7 @@ interface Subscription {
 interface Sender { transport: string, address: string, identity: string, reason: string, member: string, message: string, source: string }
 interface Refusal extends Sender { last: string, count: number }
 interface Refused extends Sender { time: string, node: number, id: string, bytes: string | null, size: number }
-interface Gap { producer: string, state: string, run: number, first: number, last: number, batches: number, unit?: string, permanent?: boolean, acceptedBy?: string, from: string, to: string }
+interface Gap { producer: string, sources?: string[], state: string, run: number, first: number, last: number, batches: number, unit?: string, permanent?: boolean, acceptedBy?: string, from: string, to: string }
 interface Run { producer: string, run: number, unit?: string, first: string, last: string, began: string, from?: string, to?: string }
 interface Gaps { totals: Record<string, number>, gaps: Gap[], more: boolean, note?: string, from?: string, to?: string }
 interface Withdrawal { number?: number, source?: string, events: number, from: string, to: string }

@@ -33,11 +33,18 @@ public final class Dialer {
 
     private final Cluster cluster;
     private final Hello hello;
+    private final Run run;
     private final List<Address> order;
     private final Map<Address, Integer> timesLeft = new HashMap<>();
 
     public Dialer(Cluster cluster, Hello.Builder hello) {
+        this(cluster, hello, null);
+    }
+
+    /** {@code run} is null for a client that sends no events. */
+    public Dialer(Cluster cluster, Hello.Builder hello, Run run) {
         this.cluster = cluster;
+        this.run = run;
         this.hello = hello.setProtocol(1).setProducer("java").build();
         order = new ArrayList<>(cluster.addresses());
     }
@@ -86,7 +93,8 @@ public final class Dialer {
         private final Predicate<Welcome> isSuitable;
         private final SSLContext tls = cluster.credentials().tls();
         private final ClientFrame greeting = ClientFrame.newBuilder()
-            .setHello(hello.toBuilder().setToken(ByteString.copyFromUtf8(cluster.credentials().token()))).build();
+            .setHello((run == null ? hello.toBuilder() : run.addTo(hello.toBuilder()))
+                .setToken(ByteString.copyFromUtf8(cluster.credentials().token()))).build();
         private final Map<Address, Integer> ipRotations = Map.copyOf(timesLeft);
         private final AwakeClock clock = new AwakeClock(System::nanoTime);
         private final Deque<Target> untried = new ArrayDeque<>();

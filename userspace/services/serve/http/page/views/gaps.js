@@ -1,5 +1,5 @@
 // gaps.js - whether a range is complete: a timeline for each source and each producer, and the gaps and withdrawals one by one.
-// The node does not know which sources a producer sends. So a producer's gap concerns every source, and its batches vouch for none.
+// A producer's gap concerns the sources that it names, or else every source.
 import { bad, link, make, note, shape, show, table, tiles } from '../elements.js'
 import { clock, count, iso, moment, number, unix, zone, zoned } from '../format.js'
 import { Metrics } from '../metrics.js'
@@ -17,7 +17,7 @@ const DAY_S = 86400
 const COUNT_TIMEOUT_S = 5
 const UNKNOWN = '(unknown)'
 /** No stream has this source, so the gaps that concern it concern every source. */
-const ANY_SOURCE = '(any)'
+const ANY_SOURCE = '*'
 /** @param {string} kind */
 const lacksEvents = kind => KINDS.indexOf(kind) <= KINDS.indexOf('withdrawn')
 
@@ -114,6 +114,7 @@ async function load(view, beginnings) {
   const withdrawals = (await withdrawalsNear(view, { source, symbol }, range, counted.withdrawals ?? [])).filter(w => !producer || sources.has(w.source ?? UNKNOWN))
   for (const w of withdrawals) lane(sources, w.source).periods.push(ofWithdrawal(w))
   for (const [name, { shared }] of sources) shared.push(...ofAnySource.gaps.filter(g => sourceOf(g) !== name).map(ofGap))
+  for (const [name, { shared }] of sources) shared.push(...listed.filter(g => g.sources?.includes(name) && lacksEvents(stateOf(g))).map(ofGap))
   const more = answers.some(answer => answer.more), isBehind = answers.some(answer => answer.note)
   // The node has merged the gaps or withdrawals of several lanes.
   const isMerged = [sources.get(UNKNOWN), producers.get('*')].some(merged => merged?.periods.some(p => lacksEvents(p.kind)))
