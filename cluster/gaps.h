@@ -19,15 +19,17 @@
 #define CLUSTER_CLOSED_GAPS_MAX 512u
 #define CLUSTER_SOURCES_MAX     4096u /* of all producers' runs together */
 #define CLUSTER_SPANS_MAX       4096u
+#define CLUSTER_LOADED_MAX      10000u
+#define CLUSTER_LOADED_BYTES    800000u /* of those spans in a checkpoint */
 #define CLUSTER_ALL_RUNS_MAX    (CLUSTER_RUNS_MAX + CLUSTER_STREAMS_MAX + CLUSTER_MARKERS_MAX)
 /* The limits of releases before 0.6, which apply until the log has a GAPS_WIDEN. */
 #define CLUSTER_NARROW_STREAMS_MAX 4096u
 #define CLUSTER_NARROW_GAPS_MAX    8192u
 
-/* Less than 8 MiB, of which only the used parts are ever touched. */
+/* Less than 12 MiB, of which only the used parts are ever touched. */
 struct cluster_gaps {
     sluice_v1_GapCounts counts;
-    uint32_t runs, n, closed_n, feeds, sources, spans;
+    uint32_t runs, n, closed_n, feeds, sources, spans, loads;
     bool is_wide;        /* the log has a GAPS_WIDEN */
     uint64_t removed_ns; /* of the last GAPS_EXPIRE: all earlier records are removed */
     sluice_v1_ProducerRun run[CLUSTER_ALL_RUNS_MAX];    /* by name and number */
@@ -36,12 +38,13 @@ struct cluster_gaps {
     sluice_v1_CollectedFeed feed[CLUSTER_FEEDS_MAX];
     sluice_v1_RunSource source[CLUSTER_SOURCES_MAX]; /* by run_id */
     sluice_v1_Span span[CLUSTER_SPANS_MAX];          /* by source, kind, type, symbol and time */
+    sluice_v1_LoadSpan load[CLUSTER_LOADED_MAX];     /* oldest first */
 };
 
 static inline void cluster_gaps_clear(struct cluster_gaps *g)
 {
     g->counts = (sluice_v1_GapCounts)sluice_v1_GapCounts_init_zero;
-    g->runs = g->n = g->closed_n = g->feeds = g->sources = g->spans = 0;
+    g->runs = g->n = g->closed_n = g->feeds = g->sources = g->spans = g->loads = 0;
     g->is_wide = false;
     g->removed_ns = 0;
 }

@@ -36,7 +36,7 @@ static_assert(sizeof(struct checkpoint_header) + 2 * sizeof(sluice_v1_Checkpoint
                       CLUSTER_ALL_RUNS_MAX * (4 + sluice_v1_ProducerRun_size) +
                       CLUSTER_SOURCES_MAX * (4 + sluice_v1_RunSource_size) +
                       CLUSTER_SPANS_MAX * (4 + sluice_v1_Span_size) +
-                      CLUSTER_LOADS_MAX * (4 + sluice_v1_Load_size) +
+                      CLUSTER_LOADS_MAX * (4 + sluice_v1_Load_size) + CLUSTER_LOADED_BYTES +
                       CLUSTER_GAPS_MAX * (3 + sluice_v1_Gap_size) +
                       CLUSTER_CLOSED_GAPS_MAX * (4 + sluice_v1_GapEntry_size) <=
                   CHECKPOINT_BYTES_MAX,
@@ -56,7 +56,7 @@ struct list {
         type##_fields, array, sizeof *(array), &(count), sizeof(array) / sizeof *(array)           \
     }
 
-enum { LISTS = 14 };
+enum { LISTS = 15 };
 
 static bool encode_list(pb_ostream_t *s, const pb_field_t *field, void *const *arg)
 {
@@ -106,7 +106,7 @@ static void connect_lists(struct cluster_checkpoint *k, struct list list[LISTS],
     pb_callback_t *field[LISTS] = {
         &m->settings, &m->positions, &m->rules,       &m->rule_letters, &m->rule_definitions,
         &m->formats,  &m->runs,      &m->gaps,        &m->closed_gaps,  &m->feeds,
-        &m->loads,    &m->schemas,   &m->run_sources, &m->spans
+        &m->loads,    &m->schemas,   &m->run_sources, &m->spans,        &m->load_spans
     };
 
     list[0] = LIST(sluice_v1_Setting, k->setting, k->settings);
@@ -123,6 +123,7 @@ static void connect_lists(struct cluster_checkpoint *k, struct list list[LISTS],
     list[11] = (struct list){ NULL, r->schemas, 1, &r->schemas_bytes, sizeof r->schemas };
     list[12] = LIST(sluice_v1_RunSource, k->gaps.source, k->gaps.sources);
     list[13] = LIST(sluice_v1_Span, k->gaps.span, k->gaps.spans);
+    list[14] = LIST(sluice_v1_LoadSpan, k->gaps.load, k->gaps.loads);
     for (unsigned i = 0; i < LISTS; i++) {
         field[i]->arg = &list[i];
         if (encodes)

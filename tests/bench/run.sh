@@ -58,6 +58,7 @@ benches() {
   echo schemas
   echo memory
   echo withdraw
+  echo covered
   echo age
   echo collect
   [ ! -x "$build/wan" ] || echo regions

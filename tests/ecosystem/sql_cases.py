@@ -508,4 +508,19 @@ def lean_files() -> None:
     assert compared == 7 or "SLUICE_LEAN" in os.environ
 
 
+def coverage() -> None:
+    """A frame is a load of its symbols, and the table has the rows of the client's method"""
+    client.send(pd.DataFrame({"time": [OPEN_NS, OPEN_NS + 1, OPEN_NS + DAY_NS], "symbol": ["A", "B", "A"],
+                              "price": [1, 2, 3], "size": 1}), source="frame", history=True)
+    assert rows("select symbol, day, events, state from coverage where day > '2024-03-05' or symbol = 'B'") == [
+        ("A", date(2024, 3, 6), 1, "loaded"), ("B", date(2024, 3, 5), 1, "loaded")]
+    assert rows("select min(first), count(begins) from coverage") == [
+        (datetime.fromtimestamp(OPEN_NS / 1e9, timezone.utc), 0)]
+    missing = client.coverage(["A", "B"], start="2024-03-05", end="2024-03-07", group_by=["symbol", "day"],
+                              incomplete=True)
+    got = missing.to_polars().select("symbol", "day", "state").rows()
+    assert got == [("B", "2024-03-06", "unknown")]
+    assert rows("select symbol from sluice.coverage('B', start := '2024-03-06', \"end\" := '2024-03-07')") == [("B",)]
+
+
 globals()[CASE]()

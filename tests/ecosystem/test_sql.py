@@ -25,7 +25,8 @@ sed -n '/sluice send/q' <&"${{COPROC[0]}}"
 
 
 @pytest.mark.parametrize("case", ["like_parquet", "narrow_queries", "one_position", "other_tables", "failures",
-                                  "own_frames", "own_files", "sql_command", "actions", "wrong_actions", "lean_files"])
+                                  "own_frames", "own_files", "sql_command", "actions", "wrong_actions", "lean_files",
+                                  "coverage"])
 def test_case(case: str, tmp_path: Path) -> None:
     http = "127.0.0.1:%d" % free_port()
     with Node("sql-" + case, http__listen=http) as node:

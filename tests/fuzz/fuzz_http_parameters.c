@@ -148,6 +148,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                              data[0] == 'b'   ? ROUTE_BARS
                              : data[0] == 'l' ? ROUTE_LATEST
                              : data[0] == 'o' ? ROUTE_BOOK
+                             : data[0] == 'c' ? ROUTE_COVERAGE
                                               : ROUTE_EVENTS,
                              error);
         if (e == 0) {

@@ -228,7 +228,7 @@ def test_described():
     examples = {"symbols": "SYM1,SYM2", "quote-age-max": "5s",
                 "calendar": "us_equities", "conditions": "cta", "listing-venue": "XNYS", "vwap": "true",
                 "with-stored": "false", "local-midnight": "true", "offsets": "-1s,0", "follow": "false",
-                "group-by": "source",
+                "group-by": "source", "incomplete": "true",
                 "fill": "false", "producer": "feed-1", "skip": 1, "reason": "bad_request", "address": "127.0.0.1",
                 "identity": "feed-1", "id": "t-1", "transport": "http",
                 "from": "2020-01-01T00:00Z", "to": "now", "time-zone": "UTC", "where": '{"symbol": ["SYM1"]}',
@@ -241,7 +241,7 @@ def test_described():
                 "after": get("/events?limit=1")["next"]}
     wait_until(lambda: node.status().signed_status.size == node.status().events, "all events are signed")
     size = node.status().signed_status.size
-    special = {"/checkpoints": {"from": 1},
+    special = {"/checkpoints": {"from": 1}, "/coverage": {"columns": "day"},
                "/audit": {"actor": "root", "action": "config set", "result": "ok", "from": "2020-01-01T00:00:00Z",
                           "to": "2100-01-01T00:00:00Z", "cursor": get("/audit?limit=1")["next"]}}
     for path, methods in api["paths"].items():
@@ -268,7 +268,7 @@ def test_described():
                 query += {"/events": "&with-quote=true&columns=price", "/bars": "&price=mid"}.get(path, "")
             if path == "/bars":
                 query += "&" * bool(query) + FEEDS
-            if query.startswith(("calendar=", "listing-venue=")):
+            if path == "/bars" and query.startswith(("calendar=", "listing-venue=")):
                 query += "&conditions=utp"
             if query.startswith("local-midnight="):
                 query += "&time-zone=UTC"
@@ -290,11 +290,12 @@ def test_described():
     table = []
     for name in ("query_flags.h", "http/parameters.c"):
         with open(os.path.join(ROOT, "userspace/services/serve", name), encoding="utf-8") as source:
-            text = source.read().replace("ANY_QUERY", "NOT_BOOK | BOOK").replace("NOT_BOOK", "EVENTS | BARS | LATEST")
+            text = source.read().replace("ANY_QUERY", "NOT_BOOK | BOOK | COVERAGE")
+        text = text.replace("NOT_BOOK", "EVENTS | BARS | LATEST")
         text = text.replace("WATCH_LIST_PARAMETER", '"symbols-file"').replace("TIMES_PARAMETER", '"times-file"')
         table += re.findall(r'ROW\(([A-Z |]+), "([\w-]+)"', text)
     for path, group in (("/events", "EVENTS"), ("/bars", "BARS"), ("/subscribe", "SUBSCRIBE"), ("/latest", "LATEST"),
-                        ("/book", "BOOK")):
+                        ("/book", "BOOK"), ("/coverage", "COVERAGE")):
         parameters = [resolve(p) for operation in api["paths"][path].values() for p in operation["parameters"]]
         expect_equal(sorted(p["name"] for p in parameters if p["in"] == "query"),
                      sorted(name for groups, name in table if group in groups.split(" | ")), "parameters of " + path)

@@ -206,6 +206,7 @@ static const struct expected_route {
     { "/proof/1-1-0", READERS, true },
     { "/consistency/1", READERS },
     { "/bars", READERS, true },
+    { "/coverage", READERS, true },
     { "/latest", READERS, true },
     { "/book", READERS, true },
     { "/subscribe", READERS, true },

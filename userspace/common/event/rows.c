@@ -440,9 +440,28 @@ static bool is_unquoted(const struct schema_field *f, const char *value)
     return (schema_is_number(f) || f->kind == SCHEMA_BOOL) && strpbrk(value, "NI") == NULL;
 }
 
+static int add_coverage(struct rows *r, const sluice_v1_QueryCount *row,
+                        const char *(*type_name)(unsigned type))
+{
+    const size_t begin = begin_row(r);
+    char made[ROWS_GROUP_BYTES];
+
+    for (unsigned i = 0; i < r->columns.n; i++) {
+        const unsigned at = r->columns.at[i];
+        const char *text = rows_coverage_text(made, row, at, r->columns.times, type_name);
+
+        add_cell(r, i, text, strlen(text),
+                 text[0] == '\0' || at == ROWS_COUNT_EVENTS ||
+                     (rows_coverage_is_time(at) && r->columns.times == TIME_FORM_MS));
+    }
+    return end_row(r, begin, 0);
+}
+
 int rows_count(struct rows *r, sluice_v1_QueryRequest_What what, const sluice_v1_QueryCount *count,
                const char *(*type_name)(unsigned type))
 {
+    if (what == sluice_v1_QueryRequest_What_COVERAGE)
+        return add_coverage(r, count, type_name);
     char made[ROWS_GROUP_BYTES], events[24];
     const char *group = rows_group(made, what, count, r->columns.times, type_name);
     const bool group_is_number =

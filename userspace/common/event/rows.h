@@ -30,10 +30,25 @@
 /* The last two are JSON with the events in another shape: see event_json.h. */
 enum rows_format { ROWS_JSON, ROWS_CSV, ROWS_CSV_VERBATIM, ROWS_ENVELOPE, ROWS_ORIGINAL };
 
-enum { ROWS_COUNT_GROUP, ROWS_COUNT_EVENTS };
+/* Coverage has all but the first. It can add up over the four before the events. */
+enum {
+    ROWS_COUNT_GROUP,
+    ROWS_COVERAGE_SOURCE,
+    ROWS_COVERAGE_TYPE,
+    ROWS_COVERAGE_SYMBOL,
+    ROWS_COVERAGE_DAY,
+    ROWS_COUNT_EVENTS,
+    ROWS_COVERAGE_FIRST,
+    ROWS_COVERAGE_LAST,
+    ROWS_COVERAGE_STATE,
+    ROWS_COVERAGE_REASON,
+    ROWS_COVERAGE_BEGINS,
+    ROWS_COVERAGE_ENDS,
+    ROWS_COVERAGE_COLUMNS,
+};
 
 /* A choice of columns. For events `at` is the number of a member, for bars the place in
- * bar_columns(), and for counts one of the two above. The names need no quotes or escapes. */
+ * bar_columns(), and for counts one of those above. The names need no quotes or escapes. */
 struct rows_columns {
     unsigned n;
     uint8_t at[ROWS_COLUMNS_MAX];
@@ -66,11 +81,22 @@ struct rows {
     struct rows_key key[ROWS_COLUMNS_MAX];
 };
 
+static inline bool rows_are_coverage(const sluice_v1_QueryRequest *r)
+{
+    return r->what == sluice_v1_QueryRequest_What_COVERAGE;
+}
+
+/* Coverage is then a check, in which no day may be missing. */
+static inline bool rows_have_range(const sluice_v1_QueryRequest *r)
+{
+    return r->from_ns != 0 || r->to_ns != 0;
+}
+
 static inline bool rows_are_counts(const sluice_v1_QueryRequest *r)
 {
     return (r->what >= sluice_v1_QueryRequest_What_COUNT &&
             r->what <= sluice_v1_QueryRequest_What_BY_MINUTE) ||
-           r->what == sluice_v1_QueryRequest_What_BY_FIELD;
+           r->what == sluice_v1_QueryRequest_What_BY_FIELD || rows_are_coverage(r);
 }
 
 /* Borrows the buffer and the names. Events may have no columns chosen, and then have all. */
@@ -109,5 +135,25 @@ const char *rows_group_name(const sluice_v1_QueryRequest *r);
 const char *rows_group(char ret[ROWS_GROUP_BYTES], sluice_v1_QueryRequest_What what,
                        const sluice_v1_QueryCount *count, enum time_form times,
                        const char *(*type_name)(unsigned type));
+
+/* For FLAG_CALL: takes the --group-by of coverage into a request. */
+#define ROWS_COVERAGE_GROUPS                                                                       \
+    "some of source, type, symbol and day, with commas between them, or none"
+int rows_take_coverage_groups(void *request, const char *name, const char *value);
+/* Returns NULL for a column that the request adds up over. */
+const char *rows_coverage_name(const sluice_v1_QueryRequest *r, unsigned column);
+
+static inline bool rows_coverage_is_time(unsigned column)
+{
+    return column > ROWS_COUNT_EVENTS && column != ROWS_COVERAGE_STATE &&
+           column != ROWS_COVERAGE_REASON;
+}
+
+/* The value of such a column; UINT64_MAX: it has none. */
+uint64_t rows_coverage_ns(const sluice_v1_QueryCount *row, unsigned column);
+/* The value of any column as text, which is empty if there is none. It may be in ret. */
+const char *rows_coverage_text(char ret[ROWS_GROUP_BYTES], const sluice_v1_QueryCount *row,
+                               unsigned column, enum time_form times,
+                               const char *(*type_name)(unsigned type));
 
 #endif

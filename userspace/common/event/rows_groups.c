@@ -88,3 +88,85 @@ const char *rows_group(char ret[ROWS_GROUP_BYTES], sluice_v1_QueryRequest_What w
     }
     return ret;
 }
+
+/* --- coverage --------------------------------------------------------------------------------- */
+
+int rows_take_coverage_groups(void *request, const char *name, const char *value)
+{
+    uint32_t sums = (1u << ROWS_COUNT_EVENTS) - (1u << ROWS_COVERAGE_SOURCE);
+    char words[64], *rest = strcmp(value, "none") != 0 ? words : NULL;
+
+    if (snprintf(words, sizeof words, "%s", value) >= (int)sizeof words)
+        return -EINVAL;
+    while (rest != NULL) {
+        const int choice = command_line_choice("source|type|symbol|day", strsep(&rest, ","));
+
+        if (choice < 0)
+            return -EINVAL;
+        sums &= ~(1u << (ROWS_COVERAGE_SOURCE + choice));
+    }
+    ((sluice_v1_QueryRequest *)request)->coverage_sums = sums;
+    return 0;
+}
+
+const char *rows_coverage_name(const sluice_v1_QueryRequest *r, unsigned column)
+{
+    static const char *const name[ROWS_COVERAGE_COLUMNS] = { NULL,    "source", "type",   "symbol",
+                                                             "day",   "events", "first",  "last",
+                                                             "state", "reason", "begins", "ends" };
+
+    return column < ROWS_COUNT_EVENTS && (r->coverage_sums >> column & 1) != 0 ? NULL
+                                                                               : name[column];
+}
+
+uint64_t rows_coverage_ns(const sluice_v1_QueryCount *row, unsigned column)
+{
+    if (column <= ROWS_COVERAGE_LAST && row->events > 0)
+        return (column == ROWS_COVERAGE_FIRST ? row->minute : row->last_minute) * MINUTE_NS;
+    if (column >= ROWS_COVERAGE_BEGINS && row->reason > sluice_v1_QueryCount_Reason_FROM_FILES)
+        return column == ROWS_COVERAGE_BEGINS ? row->begins_ns : row->ends_ns;
+    return UINT64_MAX;
+}
+
+const char *rows_coverage_text(char ret[ROWS_GROUP_BYTES], const sluice_v1_QueryCount *row,
+                               unsigned column, enum time_form times,
+                               const char *(*type_name)(unsigned type))
+{
+    static const char *const verdict[_sluice_v1_QueryCount_Reason_ARRAYSIZE][2] = {
+        { "closed", "" },
+        { "complete", "" },
+        { "loaded", "" },
+        { "unknown", "not-watched" },
+        { "unknown", "unfinished-load" },
+        { "gaps", "accepted-gap" },
+        { "gaps", "open-gap" },
+        { "removed", "retention" },
+        { "removed", "withdrawn" },
+        { "removed", "lost-pack" },
+    };
+    const uint64_t ns = rows_coverage_is_time(column) ? rows_coverage_ns(row, column) : UINT64_MAX;
+    const unsigned reason = (unsigned)row->reason <= _sluice_v1_QueryCount_Reason_MAX
+                                ? row->reason
+                                : sluice_v1_QueryCount_Reason_UNWATCHED;
+
+    if (column == ROWS_COVERAGE_SOURCE || column == ROWS_COVERAGE_SYMBOL)
+        return column == ROWS_COVERAGE_SOURCE ? row->source : row->name;
+    if (column == ROWS_COVERAGE_STATE || column == ROWS_COVERAGE_REASON)
+        return verdict[reason][column == ROWS_COVERAGE_REASON];
+    ret[0] = '\0';
+    if (column == ROWS_COVERAGE_TYPE && row->type != 0) {
+        put_type(ret, row->type, type_name);
+    } else if (column == ROWS_COVERAGE_DAY) {
+        text_time_put(ret, row->date * 1440ull * MINUTE_NS);
+        ret[strlen("2026-12-21")] = '\0';
+    } else if (column == ROWS_COUNT_EVENTS) {
+        *text_uint64_put(ret, row->events) = '\0';
+    } else if (ns != UINT64_MAX && column >= ROWS_COVERAGE_BEGINS) { /* out to whole seconds */
+        const uint64_t s = ns / NS_PER_S + (column == ROWS_COVERAGE_ENDS && ns % NS_PER_S != 0);
+
+        time_form_put_period(ret, times, s * NS_PER_S, true);
+    } else if (ns != UINT64_MAX) {
+        time_form_put_period(ret, times, ns, false);
+    }
+    return ret;
+}

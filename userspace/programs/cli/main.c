@@ -52,6 +52,8 @@ static const struct command {
     { FOR_READ, "tail", tail_main, "prints committed events, old ones and new ones" },
     { FOR_READ, "query", query_main,
       "finds and counts events by time, symbol, type, source or pattern" },
+    { FOR_READ, "coverage", coverage_main,
+      "lists the days of each source and symbol, and says which are complete" },
     { FOR_READ, "sql", sql_main, "runs SQL on the trades, quotes and other events of the log" },
     { FOR_READ, "get", get_main, "prints one event by its id" },
     { FOR_READ, "book", book_main, "rebuilds the order book of a symbol at a moment" },

@@ -350,9 +350,20 @@ class Client:
         """
         return self._ask("/book", options, symbol=symbol, every=every, start=start, end=end, depth=depth)
 
+    def coverage(self, symbol: Names = None, *, type: Names = None, source: Names = None, start: Time = None,
+                 end: Time = None, group_by: Names = None, incomplete: bool = False, **options: object) -> Answer:
+        """The number of events, the first and last minute, and a `state`, for each source, type, symbol and day.
+
+        `group_by` keeps some of these four, or "none". With `start` or `end`, days without events are listed, too. A
+        period is complete if `incomplete=True` gives no row. `options` are those of `sluice coverage`.
+        """
+        groups = group_by if group_by is None or isinstance(group_by, str) else ",".join(group_by) or "none"
+        return self._ask("/coverage", options, symbol=symbol, type=type, source=source, start=start, end=end,
+                         group_by=groups, incomplete=incomplete)
+
     def sql(self, statement: str, parameters: Sequence[Any] | Mapping[str, Any] | None = None, *,
             tables: Mapping[str, object] | None = None, **options: object) -> Answer:
-        """Runs DuckDB on the tables trades, quotes, bars, books, and one for each type of your own.
+        """Runs DuckDB on the tables trades, quotes, bars, books, coverage, and one for each type of your own.
 
         parameters      The values of `?` or `$name` in the statement.
         tables          Further tables by their names: DataFrames, Arrow data, or any Answer.

@@ -356,6 +356,7 @@ class Columns:
                                 pc.replace_substring_regex(symbol, values.SPREADSHEET_SYMBOL, r"\1\2\3"))
         if self.rules.needs_symbol:
             self.unusual |= mask(pc.equal(symbol, b"")) & ~self.has("ingestion_id")
+        self.symbol, self.time_ns = symbol, times
         rest = join(fixed(4, times), delimited(5, symbol), self.details(types), *self.attributes(rows.ATTRIBUTE))
         return [join(varints(1 << 3, types), delimited(2, source)), self.texts("id", rows.id_bytes), rest,
                 join(pa.repeat(pa.scalar(b""), self.n), *self.attributes(rows.APART))]
@@ -415,6 +416,11 @@ def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
     parts = columns.encode()
     for column in objects.values():
         columns.unusual |= [cell is not None for cell in column]
+    if rules.spans:
+        for one in pc.unique(parts[0].filter(~columns.unusual)).to_pylist():
+            own = mask(pc.equal(parts[0], one)) & ~columns.unusual
+            times = columns.time_ns[own]
+            rules.spans.add(one, pc.unique(columns.symbol.filter(own)).to_pylist(), int(times.min()), int(times.max()))
     numbers, invalid = np.arange(first_row, first_row + columns.n), []
     own_types: dict[int, str] = {}  # by the row's number
     if columns.unusual.any():
@@ -432,6 +438,8 @@ def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
                 invalid.append(rows.refusal_of(number, event))
             elif isinstance(event.head, Named):
                 own_types[number] = event.head.type_name
+            if rules.spans and not isinstance(event, str):
+                rules.spans.add_row(event.head, event.rest)
             encoded.append((None,) * len(parts) if isinstance(event, str) else event)
         parts = [pc.replace_with_mask(part, unusual, pa.array(slow, pa.binary()))
                  for part, slow in zip(parts, zip(*encoded))]

@@ -174,6 +174,15 @@ class Guard:
             pb.number(*field) for field in {BYTES: os.path.getsize(self.path), **numbers}.items())
         self.ask(source, pb.message(1, record))
 
+    def vouch(self, is_finished: bool, first_record: int) -> None:
+        """Tells the cluster the times and series of the rows. Those of a live feed are no load."""
+        spans = self.rules.spans.encode(time.time_ns() - LIVE_NS, is_finished, first_record) if self.rules.spans else {}
+        try:
+            for source, span in spans.items():
+                self.ask(source, pb.message(10, span))
+        except (Error, OSError) as e:
+            log.warning("the cluster has not recorded this load, so coverage does not know it: %s", e)
+
     def finish(self, ranges: dict[bytes, tuple[Record, Record]], events: int, is_complete: bool) -> None:
         """Records where the file is stored. The rows have their receipts, so a failure here is only logged."""
         try:

@@ -24,6 +24,7 @@ from ._hidden import BAR_HEAD, HiddenBars
 from ._messages import Field, plain_name
 from ._parts import ID_DISTANCE, Parts as CallParts
 from ._shapes import Encoder, Parts, compile_shape, decline
+from ._spans import Spans
 
 T = TypeVar("T")
 MAY_WAIT = contextvars.ContextVar("may_wait", default=True)  # for a node, while a row is encoded
@@ -104,6 +105,7 @@ class Rules:
     parts: CallParts | None = None
     overlaps: bool = False  # the user has said that rows which equal stored ones are duplicates
     hidden: HiddenBars | None = None
+    spans: Spans | None = None  # of a table, or of history
     skips_placeholders: bool = True
     repeats_rows: bool = True  # after a rollback, as `send` does
     fresh_types: Callable[[bool, list[str]], Mapping[str, int]] = lambda may_wait, needed: {}  # Cluster.fresh_types()
@@ -571,6 +573,8 @@ def chunk_of(events: Iterable[Parts | str], first_row: int, rules: Rules) -> Chu
         fields.append(with_name(field, head.type_name) if type(head) is Named else field)
         if head not in rules.heads:
             rules.note_head(head)
+        if rules.spans:
+            rules.spans.add_row(head, rest)
         if rules.hidden and head.startswith(BAR_HEAD) and not isinstance(event, Serialized):
             rules.hidden.check([(number, head, rest)])
     return chunk

@@ -25,6 +25,7 @@ from ._order import Order, reversed_chunks
 from ._progress import Progress
 from ._repeats import BARS_WAITING, Repeats, is_bar
 from ._rows import PLACEHOLDER, UNKNOWN_TYPE, Chunk, Rules, renumbered, source_of
+from ._spans import Spans
 
 # Without a receipt. The node must have room for the receipts of these rows, since nobody reads during a write.
 WINDOW_BATCHES, WINDOW_ROWS = 256, 65536
@@ -77,6 +78,7 @@ class Load:
         self.ranges: dict[bytes, tuple[Record, Record]] = {}
         self.events = 0  # that a receipt has called new
         self.is_complete = True
+        self.first = 0  # the earliest record with its rows, duplicates included
 
     def add(self, source: bytes, record: Record) -> None:
         if source not in self.ranges and len(self.ranges) == SOURCES_MAX:
@@ -142,6 +144,9 @@ class Tally:
         stored = accepted + duplicates
         self.result.accepted += accepted
         self.load.events += accepted
+        original = dict(pb.fields(receipt.get(11, b""))).get(3, b"")  # of the batch's last duplicate
+        records = self.load.first, receipt.get(4, 0) if accepted else 0, dict(pb.fields(original)).get(1, 0)
+        self.load.first = min(filter(None, records), default=0)
         self.result.duplicates += duplicates
         self.result.degraded += stored if receipt.get(6) == DEGRADED else 0
         if stored and (epoch := receipt.get(2) or latest_epoch(self.epoch, node_epoch)):
@@ -403,6 +408,7 @@ class Sender(Tally, Pipeline):
 
     def send(self, data: Any, rules: Rules, check: bool) -> SendResult:
         self.sources = rules.sources
+        rules.spans = Spans() if is_table(data) or (self.history and not is_event(data)) else None
         self.repeats = Repeats(rules)
         self.guard = guard = Guard(self.cluster, data, rules)
         try:
@@ -412,10 +418,15 @@ class Sender(Tally, Pipeline):
             self.annotate(e, bool(self.sent or self.waiting))
             if self.sent or self.waiting or isinstance(e, UnavailableError):
                 self.tracked.begin()
+            if self.load.events and not isinstance(e, UnavailableError):
+                guard.vouch(False, self.load.first)
             raise
         finally:
             guard.finish(self.load.ranges, self.load.events, self.load.is_complete)
-        return self.conclude(rules, check)
+        result = self.conclude(rules, check)
+        if self.load.first:
+            guard.vouch(not result.refused, self.load.first)
+        return result
 
     def send_all(self, data: Any, rules: Rules, guard: Guard, check: bool) -> None:
         for _ in self.passes(data, rules, is_iterator(data)):

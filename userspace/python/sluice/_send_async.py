@@ -26,6 +26,7 @@ from ._order import Order, reversed_chunks
 from ._repeats import Repeats
 from ._rows import Chunk, Rules, chunk_of, encode_event, encode_in_loop, source_of
 from ._send import DUPLICATE, WINDOW_ROWS, Batch, Pipeline, Tally, exceptions_of
+from ._spans import Spans
 
 WINDOW_BYTES = 16 << 20  # without a result; each call may exceed this and WINDOW_ROWS by one event or table slice
 CALLS_MAX = 16384  # each takes about 10 KiB
@@ -221,6 +222,7 @@ class Call(Tally):
             raise WindowFullError(f"{CALLS_MAX:,} calls are waiting for receipts, so this call has sent nothing")
         self.courier.calls[self] = None
         self.guard = Guard(self.courier.cluster, data, self.rules)
+        self.rules.spans = Spans() if is_table(data) or (self.courier.history and not is_event(data)) else None
         is_read_once = is_iterator(data) or isinstance(data, AsyncIterable)
         try:
             await self.fetch_types()
@@ -236,7 +238,10 @@ class Call(Tally):
             self.courier.remove(self)
             if self.guard.load:
                 await asyncio.to_thread(self.guard.finish, self.load.ranges, self.load.events, self.load.is_complete)
-        return self.conclude(self.rules, check)
+        result = self.conclude(self.rules, check)
+        if self.rules.spans and self.load.first:
+            await asyncio.to_thread(self.guard.vouch, not result.refused, self.load.first)
+        return result
 
     async def fetch_types(self) -> None:
         if time.monotonic() - self.courier.types_at > REUSE_S:

@@ -48,15 +48,17 @@ class Snapshot:
         self.options["as_of"] = dated(str(as_of), self.zone) if re.search("^now$| ago$", str(as_of)) else as_of
         own = [key.removeprefix("type.") for key, number in self.settings.items() if key.startswith("type.") and number]
         self.types = {name: "_" * (kind in own) + kind for name, kind in BUILT_IN.items()}
-        self.types |= {"own_" * (kind in BUILT_IN) + kind: kind for kind in own}
+        self.types |= {"own_" * (kind in (*BUILT_IN, "coverage")) + kind: kind for kind in own}
 
     def table_names(self) -> list[str]:
-        return [*self.types, *(ADJUSTED if "corporate_action" in self.types else ())]
+        return [*self.types, "coverage", *(ADJUSTED if "corporate_action" in self.types else ())]
 
     def table(self, name: str) -> Table:
         from ._actions import AdjustedEvents
         if name in self.types:
             return Events(self, self.types[name])
+        if name == "coverage":
+            return Coverage(self)
         return AdjustedEvents(Events(self, self.types[ADJUSTED[name]]))
 
     def for_queries(self) -> dict[str, Any]:
@@ -155,6 +157,22 @@ class Events:
             batches = with_nine_decimals(answer)
         next(batches)
         return batches
+
+
+class Coverage:
+    """The days that have events or lack some. No filter is pushed down, because a range would add empty days."""
+    TIME = pa.timestamp("us", "UTC")
+    schema = pa.schema({**dict.fromkeys(("source", "type", "symbol"), pa.string()), "day": pa.date32(),
+                        "events": pa.int64(), "first": TIME, "last": TIME, "state": pa.string(),
+                        "reason": pa.string(), "begins": TIME, "ends": TIME})
+
+    def __init__(self, snapshot: Snapshot) -> None:
+        self.snapshot = snapshot
+
+    def read(self, columns: list[str], narrowing: Narrowing) -> Iterator[Any]:
+        for batch in self.snapshot.client.coverage(columns=columns, **self.snapshot.for_queries())._batches(True):
+            yield pa.record_batch([batch[name].cast(self.schema.field(name).type, safe=False) for name in columns],
+                                  columns)
 
 
 def with_nine_decimals(answer: Answer) -> Iterator[Any]:

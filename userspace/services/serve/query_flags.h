@@ -23,14 +23,14 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
     ROW(ANY_QUERY | GAPS, "symbol", "SYMBOL", \
         FLAG_CALL(watch, watch_list_take_one, .takes = WATCH_LIST_ONE), \
         "of this symbol; --symbol, --source and --type may be repeated") \
-    ROW(NOT_BOOK, "symbols", "LIST", \
+    ROW(NOT_BOOK | COVERAGE, "symbols", "LIST", \
         FLAG_CALL(watch, watch_list_take, .takes = WATCH_LIST_COMMAS), \
         "of these symbols, like AAPL,MSFT") \
-    ROW(NOT_BOOK, WATCH_LIST_PARAMETER, "FILE", \
+    ROW(NOT_BOOK | COVERAGE, WATCH_LIST_PARAMETER, "FILE", \
         FLAG_CALL_ALL(TAKE(symbols_file), .in_full = true), \
         "of the symbols in this file, which has one on each line") \
     ROW(ANY_QUERY | GAPS, "source", "SOURCE", FLAG_CALL_ALL(TAKE(source)), "from this source") \
-    ROW(NOT_BOOK | GAPS, "type", "TYPE", FLAG_CALL_ALL(TAKE(type)), \
+    ROW(NOT_BOOK | GAPS | COVERAGE, "type", "TYPE", FLAG_CALL_ALL(TAKE(type)), \
         "of this type: trade, quote, orderbook, bar, or a name or number of your own") \
     ROW(ANY_QUERY | SUBSCRIBE | GAPS, "from", "TIME", FLAG_TEXT(from), "at this time or later") \
     ROW(ANY_QUERY | SUBSCRIBE | GAPS, "to", "TIME", FLAG_TEXT(to), "before this time") \
@@ -42,7 +42,7 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
         "events that match this pattern: a file, or JSON (docs/reference/patterns.md)") \
     ROW(ANY_QUERY, "as-of", "POINT", FLAG_TEXT(as_of), \
         "answer as if the log ended at this time, index or event id") \
-    ROW(EVENTS, "as-sent", NULL, FLAG_BOOL(request.as_sent), \
+    ROW(EVENTS | COVERAGE, "as-sent", NULL, FLAG_BOOL(request.as_sent), \
         "every row as it was sent, with cancels, corrections, unchanged trades,\n" \
         "second copies and all revisions of bars (default: only the events\n" \
         "that stand, refused if two sources may have the same trades)") \
@@ -141,6 +141,24 @@ enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
     ROW(NO_ROUTE, "dir", "DIR", FLAG_TEXT(dir), \
         "read a data directory, a backup or a bucket (s3://...), without a node;\n" \
         "--config FILE gives keys and credentials")
+
+/* `sluice coverage` has these, and those rows above that its route takes. */
+#define COVERAGE_FLAGS(ROW) \
+    ROW(COVERAGE, "group-by", "LIST", \
+        FLAG_CALL(request, rows_take_coverage_groups, .takes = ROWS_COVERAGE_GROUPS), \
+        "keep only these of source,type,symbol,day, or none, and add up over\n" \
+        "the others; a sum has the worst state") \
+    ROW(COVERAGE, "incomplete", NULL, FLAG_BOOL(request.only_incomplete), \
+        "only what is neither complete nor loaded") \
+    ROW(COVERAGE, "calendar", "NAME", \
+        FLAG_CALL(request, bars_take_calendar, \
+                  .takes = "the name of a calendar, like us_equities"), \
+        "use this market's days, and judge only the hours in which it is open:\n" \
+        "us_equities, cme, or a calendar of the configuration") \
+    ROW(COVERAGE, "session", "SESSION", \
+        FLAG_CHOICE(request.bar_session, "pre|regular|post|extended", .min = 1, \
+                    .takes = "regular, pre, post or extended"), \
+        "judge only regular, pre, post or extended hours (default: extended)")
 /* clang-format on */
 
 #endif

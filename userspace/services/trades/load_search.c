@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/job/budget.h"
+#include "cluster/wire/peer_frame.h"
 #include "net/fault.h"
 #include "store/state/apply.h"
 #include "store/state/loads.h"
@@ -37,6 +38,8 @@ bool load_search_read(struct load_search *s, const sluice_v1_TradesQuestion *q)
     /* The node has checked only that the sender may write this source. */
     for (pb_size_t i = 0; is_good && i < s->question.records_count; i++)
         is_good = strcmp(s->question.records[i].source, s->source) == 0;
+    for (pb_size_t i = 0; is_good && i < s->question.spans_count; i++)
+        is_good = strcmp(s->question.spans[i].source, s->source) == 0;
     return is_good;
 }
 
@@ -46,9 +49,8 @@ static void records_commit(const struct load_search *s, struct trade_search *on)
     const uint64_t epoch = cluster_epoch(on->node.cluster, RECORD_NS);
     sluice_v1_NodeReply reply = { 0 };
 
-    request.body.positions.size =
-        (pb_size_t)loads_encode(epoch, s->question.records, s->question.records_count,
-                                request.body.positions.bytes, sizeof request.body.positions.bytes);
+    request.body.positions.size = (pb_size_t)loads_encode(
+        epoch, &s->question, request.body.positions.bytes, sizeof request.body.positions.bytes);
     assert(request.body.positions.size > 0);
     const int e = cluster_ask_in(on->node.cluster, epoch, &request, RECORD_NS, &reply);
 
@@ -117,10 +119,14 @@ void load_search_answer(struct load_search *s, struct trade_search *on)
     pb_ostream_t out = pb_ostream_from_buffer(s->encoded, sizeof s->encoded);
 
     s->answer.keeps_records = true;
-    if (s->question.records_count == 0)
-        loads_find(s, on);
-    else
+    const bool has_spans = s->question.spans_count > 0;
+
+    if (!cluster_writes(on->node.cluster, PEER_VERSION_CRASHES))
+        s->question.spans_count = 0;
+    if (s->question.records_count + s->question.spans_count > 0)
         records_commit(s, on);
+    else if (!has_spans)
+        loads_find(s, on);
     const bool fits = pb_encode(&out, sluice_v1_LoadAnswer_fields, &s->answer);
 
     assert(fits);

@@ -202,7 +202,9 @@ int trade_check_ask_loads(struct trade_check *c, const char *source,
     struct asking a = { .check = c, .other = answer, .other_bytes = sizeof answer };
     const bool fits = pb_encode(&out, sluice_v1_LoadQuestion_fields, q);
 
-    static_assert(sluice_v1_LoadQuestion_size <= sizeof frame.rows.bytes, "wire.options");
+    static_assert(sluice_v1_LoadQuestion_size - 2 * sluice_v1_LoadSpan_size <=
+                      sizeof frame.rows.bytes,
+                  "wire.options; spans never come with samples");
     assert(fits);
     frame.rows.size = (pb_size_t)out.bytes_written;
     trade_question_source(&frame, source);

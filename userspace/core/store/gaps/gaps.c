@@ -16,6 +16,7 @@
 
 #include "base/clock.h"
 #include "store/gaps/expire.h"
+#include "store/gaps/loaded.h"
 #include "store/gaps/missing.h"
 #include "store/gaps/reopen.h"
 #include "store/gaps/runs.h"
@@ -489,6 +490,8 @@ void gaps_apply(struct cluster_gaps *g, struct feed_producers *feeds, const stru
     const uint32_t n = gaps_ranges_of(r, payload, &kind, &range);
     struct applying applying = { .time_ns = r->time_ns };
 
+    if (r->type == LOG_POSITIONS)
+        loaded_apply(g, r, payload);
     if (gaps_has_head(r, payload) && ((const struct gaps_head *)payload)->kind == GAPS_WIDEN)
         streams_widen(g, r->time_ns);
     if (gaps_has_reports(r, payload)) {
@@ -550,11 +553,13 @@ void gaps_copy(struct cluster_gaps *to, const struct cluster_gaps *from)
     to->feeds = from->feeds;
     to->sources = from->sources;
     to->spans = from->spans;
+    to->loads = from->loads;
     to->is_wide = from->is_wide;
     to->removed_ns = from->removed_ns;
     memcpy(to->feed, from->feed, from->feeds * sizeof from->feed[0]);
     memcpy(to->source, from->source, from->sources * sizeof from->source[0]);
     memcpy(to->span, from->span, from->spans * sizeof from->span[0]);
+    memcpy(to->load, from->load, from->loads * sizeof from->load[0]);
     memcpy(to->run, from->run, from->runs * sizeof from->run[0]);
     memcpy(to->gap, from->gap, from->n * sizeof from->gap[0]);
     memcpy(to->closed, from->closed, from->closed_n * sizeof from->closed[0]);

@@ -12,15 +12,18 @@
 
 #define EVICTED_AT_ONCE 64u /* so that few records have to move the whole table */
 
-size_t loads_encode(uint64_t epoch, const sluice_v1_Load *load, size_t n, uint8_t *to, size_t room)
+size_t loads_encode(uint64_t epoch, const sluice_v1_LoadQuestion *q, uint8_t *to, size_t room)
 {
     const sluice_v1_PositionChanges head = { .epoch = epoch };
     pb_ostream_t out = pb_ostream_from_buffer(to, room);
     bool fits = pb_encode(&out, sluice_v1_PositionChanges_fields, &head);
 
-    for (size_t i = 0; fits && i < n; i++)
+    for (size_t i = 0; fits && i < q->records_count; i++)
         fits = pb_encode_tag(&out, PB_WT_STRING, sluice_v1_PositionChanges_loads_tag) &&
-               pb_encode_submessage(&out, sluice_v1_Load_fields, &load[i]);
+               pb_encode_submessage(&out, sluice_v1_Load_fields, &q->records[i]);
+    for (size_t i = 0; fits && i < q->spans_count; i++)
+        fits = pb_encode_tag(&out, PB_WT_STRING, sluice_v1_PositionChanges_spans_tag) &&
+               pb_encode_submessage(&out, sluice_v1_LoadSpan_fields, &q->spans[i]);
     return fits ? out.bytes_written : 0;
 }
 

@@ -12,8 +12,8 @@
 
 #include "cluster/cluster.h"
 
-/* Returns the size of a LOG_POSITIONS with these records, or 0 if there is too little room. */
-size_t loads_encode(uint64_t epoch, const sluice_v1_Load *load, size_t n, uint8_t *to, size_t room);
+/* Returns the size of a LOG_POSITIONS with these records and spans, or 0 without room. */
+size_t loads_encode(uint64_t epoch, const sluice_v1_LoadQuestion *q, uint8_t *to, size_t room);
 /* Applies a committed LOG_POSITIONS, and skips what it cannot read. */
 void loads_apply(struct cluster_loads *t, const struct log_record *r, const void *payload);
 void loads_copy(struct cluster_loads *to, const struct cluster_loads *from);

@@ -77,6 +77,7 @@ int why_main(int argc, char **argv);
 int refused_main(int argc, char **argv);
 int tail_main(int argc, char **argv);
 int config_main(int argc, char **argv);
+int coverage_main(int argc, char **argv);
 int query_main(int argc, char **argv);
 int sql_main(int argc, char **argv);
 int index_main(int argc, char **argv);

@@ -365,8 +365,8 @@ struct state_note state_dir_make_note(const char *log, uint64_t last)
         state_dir_withdrawn(log, last, &list, &note.begins) == 0 && withdrawn_count(list) == 0;
     if (state_dir_gaps(log, last, true, g) == 0) {
         note.none_missing = gaps_count(g, &(struct gaps_question){ .from_ns = 0 }) == 0;
-        note.none_tracked =
-            note.none_missing && g->counts.runs == 0 && g->feeds == 0 && g->spans == 0;
+        note.none_tracked = note.none_missing && g->counts.runs == 0 && g->feeds == 0 &&
+                            g->spans == 0 && g->loads == 0;
     }
     note.no_schemas = read_schemas(log, last, &rules) == 0 && rules->schemas_bytes == 0;
     free(rules);

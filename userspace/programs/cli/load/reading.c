@@ -9,6 +9,10 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "base/alloc.h"
+#include "cli/common/cli.h"
+#include "store/gaps/loaded.h"
+
 #define PRICED_ROWS 1024u /* only the prices of so many first rows count, which saves time */
 
 static_assert(READING_FIRST_SAMPLES + READING_SPREAD_SAMPLES + 1 <=
@@ -53,6 +57,21 @@ static uint64_t series_hash(uint64_t source, const void *symbol, size_t bytes, u
     return XXH3_64bits_withSeed(symbol, bytes, source) << 8 | type;
 }
 
+/* The entry of a source in `names` has the number of its span, from 1. */
+static size_t span_find(struct reading *r, const struct row_fields *f, uint64_t source)
+{
+    uint64_t *number = digest_map_add(&r->names, source);
+
+    if (*number == 0) {
+        if (!ALLOC_GROW(r->span, r->span_room, r->spans + 1))
+            exit(cli_error(CLI_NEGATIVE, "no memory"));
+        r->span[r->spans] = (sluice_v1_LoadSpan){ .from_ns = f->ns };
+        memcpy(r->span[r->spans].source, f->source.at, f->source.n);
+        *number = ++r->spans;
+    }
+    return *number - 1;
+}
+
 static void series_add(struct reading *r, const struct row_fields *f)
 {
     const uint64_t source = XXH3_64bits(f->source.at, f->source.n);
@@ -64,8 +83,18 @@ static void series_add(struct reading *r, const struct row_fields *f)
         memcpy(r->load.source, f->source.at, f->source.n);
         memcpy(r->symbol, f->symbol.at, f->symbol.n);
     }
-    if (series != r->last_series && (*digest_map_add(&r->names, series))++ == 0)
-        (void)digest_map_add(&r->names, source);
+    if (series != r->last_series) {
+        const bool is_new = (*digest_map_add(&r->names, series))++ == 0;
+
+        r->last_span = span_find(r, f, source);
+        if (is_new) {
+            const struct loaded_key key = loaded_key_of(f->type, f->symbol.at, f->symbol.n);
+
+            loaded_add_series(&r->span[r->last_span], &key);
+        }
+    }
+    r->span[r->last_span].from_ns = MIN(r->span[r->last_span].from_ns, f->ns);
+    r->span[r->last_span].to_ns = MAX(r->span[r->last_span].to_ns, f->ns);
     r->last_series = series;
     r->has_own_types |= f->type > sluice_v1_EventType_OTHER;
 }
@@ -191,5 +220,6 @@ enum kinship reading_kinship(const struct reading *r, const sluice_v1_Load *load
 void reading_fini(struct reading *r)
 {
     digest_map_fini(&r->names);
+    free(r->span);
     memset(r, 0, sizeof *r);
 }

@@ -24,6 +24,9 @@ struct reading {
     bool has_own_types;      /* which have their names from the cluster's settings */
     char symbol[KNOWN_SYMBOL_BYTES]; /* of the first event */
 
+    sluice_v1_LoadSpan *span; /* one for each source; owned */
+    size_t spans, span_room, last_span;
+
     /* The first rows with distinct prices, then rows at equal distances, and the last row. */
     sluice_v1_LoadQuestion_samples_t first[READING_FIRST_SAMPLES], spread[READING_SPREAD_SAMPLES],
         last;

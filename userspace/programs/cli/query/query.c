@@ -97,6 +97,17 @@ static int tell_of_books(const struct query_options *o, const sluice_v1_QueryEnd
                      end->doubtful_books, end->events);
 }
 
+static int tell_of_coverage(const struct query_options *o, const sluice_v1_QueryEnd *end)
+{
+    if (end->uncovered == 0 || !rows_have_range(&o->request))
+        return CLI_OK;
+    return cli_error(CLI_NEGATIVE,
+                     "the period is not complete: %" PRIu64 " of its parts %s unknown, removed or "
+                     "with gaps%s",
+                     end->uncovered, end->uncovered > 1 ? "are" : "is",
+                     o->request.only_incomplete ? "" : "; --incomplete lists only those");
+}
+
 static void warn_of_unknown(const sluice_v1_QueryEnd *end)
 {
     fprintf(stderr, "sluice: warning: unknown symbol%s, of which the log has no event at any time:",
@@ -165,7 +176,7 @@ int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end, bo
         fputs("sluice: events may be missing: the range reaches beyond what this node knows\n",
               stderr);
     if (rc != CLI_OK || (!end->late && !end->full))
-        return rc ?: tell_of_books(o, end);
+        return rc ?: tell_of_books(o, end) ?: tell_of_coverage(o, end);
     return cli_error(CLI_NEGATIVE, "ended by --%s after a look at %" PRIu64 " events; %s",
                      end->late ? "timeout" : "scan-max", end->scanned,
                      o->format != QUERY_PARQUET && market_can_continue(&o->request)

@@ -15,6 +15,7 @@
 #include "cli/query/query_progress.h"
 #include "cluster/disk/tiers.h"
 #include "query/answer/unknown_symbols.h"
+#include "store/gaps/gaps.h"
 #include "store/gaps/list.h"
 #include "query/answer/answer.h"
 #include "query/bars/dates.h"
@@ -87,18 +88,27 @@ static uint32_t count_gaps(void *gaps, const struct gaps_question *q)
     return gaps_count(gaps, q);
 }
 
-static bool reads_books(const struct query_options *o)
+static int copy_gaps(void *gaps, struct cluster_gaps *ret)
 {
-    return market_gives_books(&o->request) || o->request.book_quotes;
+    gaps_copy(ret, gaps);
+    return 0;
+}
+
+static bool needs_runs(const struct query_options *o)
+{
+    return market_gives_books(&o->request) || o->request.book_quotes ||
+           rows_are_coverage(&o->request);
 }
 
 static struct cluster_gaps *read_gaps(const struct query_options *o, const char *log)
 {
     struct cluster_gaps *g = cli_alloc(sizeof *g);
-    const int e = state_dir_gaps(log, o->last, reads_books(o), g);
+    const int e = state_dir_gaps(log, o->last, needs_runs(o), g);
 
     if (e < 0 && g->runs > 0)
         fprintf(stderr, "sluice: not all gaps are known: %s\n", tiers_strerror(e));
+    if (e < 0 && rows_are_coverage(&o->request)) /* a span may have a gap that is not known */
+        cluster_gaps_clear(g);
     return g;
 }
 
@@ -169,6 +179,7 @@ static sluice_v1_QueryEnd end_of(const struct query_result *result)
                                  .has_misfits = result->has_misfits,
                                  .doubtful_books = result->doubtful_books,
                                  .has_other_quotes = result->has_other_quotes,
+                                 .uncovered = result->uncovered,
                                  .gaps = result->gaps };
 }
 
@@ -211,11 +222,12 @@ int query_local(struct query_options *o)
         (struct bars_setting){ read_bars_settings, &(struct log_end){ log, from.last },
                                state_dir_is_backup(log) };
     parts_begin(from.parts, expiry.first);
-    if (reads_books(o))
-        from.gaps = (struct query_gaps){ count_gaps, read_gaps(o, log) };
+    if (needs_runs(o))
+        from.gaps = (struct query_gaps){ count_gaps, read_gaps(o, log), copy_gaps };
     e = print_answer(o, from, &result, error);
     query_take_range(&o->request, &result);
-    if (e >= 0 && o->request.market != sluice_v1_QueryRequest_Market_BOOK) {
+    if (e >= 0 && o->request.market != sluice_v1_QueryRequest_Market_BOOK &&
+        !rows_are_coverage(&o->request)) {
         const struct gaps_question question = gaps_question_of(&o->request, &o->watch);
 
         from.gaps.arg = from.gaps.arg ?: read_gaps(o, log);

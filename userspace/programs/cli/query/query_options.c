@@ -224,12 +224,13 @@ static int read_bar_zone(struct query_options *o)
     sluice_v1_QueryRequest *r = &o->request;
     const struct zone *zone = NULL;
     const char *name = "";
-    const int rc =
-        r->what == sluice_v1_QueryRequest_What_BARS && (o->zone != NULL || bars_need_zone(r))
-            ? times_chosen_zone(&zone, &name)
-            : CLI_OK;
+    const int rc = (r->what == sluice_v1_QueryRequest_What_BARS || rows_are_coverage(r)) &&
+                           (o->zone != NULL || bars_need_zone(r))
+                       ? times_chosen_zone(&zone, &name)
+                       : CLI_OK;
 
-    if (r->bar_local_midnight && o->dir == NULL && strcmp(name, "local") == 0)
+    if ((r->bar_local_midnight || rows_are_coverage(r)) && o->dir == NULL &&
+        strcmp(name, "local") == 0)
         return cli_usage("the node may have another local zone: give --time-zone with a name");
     o->bar_zone = bars_length_s(r) % 86400 == 0 ? zone : NULL;
     r->bar_zone_is_default = o->zone == NULL && name[0] != '\0';
@@ -345,7 +346,7 @@ int query_options_end(struct query_options *o)
     if (rc == CLI_OK && o->format == QUERY_CHART && r->what != sluice_v1_QueryRequest_What_BARS &&
         !(events && r->types_count == 1 && r->types[0] == sluice_v1_EventType_BAR))
         rc = cli_usage("--format chart is for --bars, and for --type bar");
-    if (rc == CLI_OK)
+    if (rc == CLI_OK && !rows_are_coverage(r))
         rc = query_bars_end(o);
     if (rc == CLI_OK && market_check(r) != NULL)
         rc = cli_usage("%s", market_check(r));

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/text.h"
@@ -145,6 +146,34 @@ int query_print_book(const struct query_options *o, const struct book_out *book)
     return print_written(export_book(o->export, book));
 }
 
+/* Prints a line of the table: a row of coverage, or without one the names of the columns. */
+static void line_coverage(const struct query_options *o, const sluice_v1_QueryCount *row,
+                          const char *(*type_name)(unsigned type))
+{
+    static const int width[ROWS_COVERAGE_COLUMNS] = { 0, 16, 9, 12, 10, 12, 17, 17, 8, 15, 20 };
+    int blanks = 0;
+
+    for (unsigned i = 0; i < ROWS_COVERAGE_COLUMNS; i++) {
+        const char *text = rows_coverage_name(&o->request, i);
+        char made[ROWS_GROUP_BYTES] = "";
+
+        if (text == NULL)
+            continue;
+        for (size_t k = 0; row == NULL && text[k] != '\0'; k++)
+            made[k] = (char)toupper((unsigned char)text[k]);
+        text = row != NULL ? rows_coverage_text(made, row, i, o->times, type_name) : made;
+        if (text[0] == '\0' && i >= ROWS_COVERAGE_REASON)
+            break;
+        text = text[0] != '\0' ? text : "-";
+        const int rest = MAX(width[i] - (int)strlen(text), 0);
+
+        printf("%*s", blanks + (i == ROWS_COUNT_EVENTS ? rest : 0), "");
+        text_plain_print(stdout, text, strlen(text));
+        blanks = 2 + (i == ROWS_COUNT_EVENTS ? 0 : rest);
+    }
+    putchar('\n');
+}
+
 int query_print_count(const struct query_options *o, const sluice_v1_QueryCount *count,
                       const char *(*type_name)(unsigned type))
 {
@@ -154,6 +183,10 @@ int query_print_count(const struct query_options *o, const sluice_v1_QueryCount 
 
     if (o->export != NULL)
         return print_written(export_count(o->export, count, type_name));
+    if (rows_are_coverage(&o->request)) {
+        line_coverage(o, count, type_name);
+        return printed();
+    }
     if (rows_group_name(&o->request) == NULL) {
         printf("%" PRIu64 "\n", count->events);
         return printed();
@@ -213,6 +246,8 @@ int query_print_head(const struct query_options *o)
 {
     if (o->request.what == sluice_v1_QueryRequest_What_BARS && o->format == QUERY_TABLE)
         line_bar(o, NULL);
+    if (rows_are_coverage(&o->request) && o->format == QUERY_TABLE)
+        line_coverage(o, NULL, NULL);
     return o->export != NULL ? print_written(export_begin(o->export)) : 0;
 }
 

@@ -416,6 +416,12 @@ static void file_judge(struct guard *g)
         l->open_begin = file->noted_end = l->ranges;
         if (g->answer.keeps_records)
             file->record = g->reading.load;
+        if (file->record.file != 0 && file->record.reading != 0) {
+            free(file->span);
+            file->span = g->reading.span;
+            file->spans = g->reading.spans;
+            g->reading.span = NULL;
+        }
     }
     if (fd >= 0)
         close(fd);
@@ -525,8 +531,9 @@ static bool save_gives_up(void *load, uint64_t waited_ms)
     return waited_ms > ((const struct send_load *)load)->patience_ms;
 }
 
-/* Takes the first unsent records of one source. They stay in the list. */
-static void records_take(struct send_load *l, sluice_v1_LoadQuestion *q)
+/* Takes the first unsent records and spans of one source, and returns that or NULL. They stay in
+ * the lists. */
+static const char *records_take(struct send_load *l, sluice_v1_LoadQuestion *q)
 {
     pthread_mutex_lock(&l->mutex);
     for (q->records_count = 0;
@@ -535,6 +542,14 @@ static void records_take(struct send_load *l, sluice_v1_LoadQuestion *q)
          q->records_count++)
         q->records[q->records_count] = l->unsent[q->records_count];
     pthread_mutex_unlock(&l->mutex);
+    const char *source = q->records_count > 0 ? q->records->source : NULL;
+
+    for (q->spans_count = 0;
+         q->spans_count < MIN(l->unsent_spans, pb_arraysize(sluice_v1_LoadQuestion, spans)) &&
+         (source == NULL || strcmp(l->unsent_span[q->spans_count].source, source) == 0);
+         source = q->spans[q->spans_count++].source)
+        q->spans[q->spans_count] = l->unsent_span[q->spans_count];
+    return source;
 }
 
 bool send_load_flush(struct send_load *l, uint64_t patience_ms, bool is_last)
@@ -551,13 +566,17 @@ bool send_load_flush(struct send_load *l, uint64_t patience_ms, bool is_last)
     l->patience_ms = patience_ms;
     via->gives_up = save_gives_up;
     via->arg = l;
-    for (records_take(l, &q); e == 0 && q.records_count > 0; records_take(l, &q)) {
-        e = trade_check_ask_loads(via, q.records->source, &q, &answer);
+    for (const char *source; e == 0 && (source = records_take(l, &q)) != NULL;) {
+        e = trade_check_ask_loads(via, source, &q, &answer);
         e = e == -EACCES ? 0 : e; /* the cluster refuses the events of that source, too */
         pthread_mutex_lock(&l->mutex);
         l->unsent_n -= e == 0 ? q.records_count : 0;
-        if (e == 0)
+        if (e == 0 && q.records_count > 0)
             memmove(l->unsent, l->unsent + q.records_count, l->unsent_n * sizeof *l->unsent);
+        l->unsent_spans -= e == 0 ? q.spans_count : 0;
+        if (e == 0 && q.spans_count > 0)
+            memmove(l->unsent_span, l->unsent_span + q.spans_count,
+                    l->unsent_spans * sizeof *l->unsent_span);
         pthread_mutex_unlock(&l->mutex);
     }
     via->gives_up = gives_up;

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/alloc.h"
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
 #include "cli/common/cli.h"
@@ -46,6 +47,9 @@ void send_load_close(struct send_load *l)
     free(l->range);
     free(l->path);
     free(l->unsent);
+    for (unsigned i = 0; i < l->options->files_n; i++)
+        free(l->file[i].span);
+    free(l->unsent_span);
     free(l->file);
     free(l);
 }
@@ -243,8 +247,10 @@ void send_load_receipt(struct send_load *l, const struct pending *p, const struc
     const uint64_t epoch = r->status == 0 && r->epoch == 0 ? send_tcp_epoch(l->tcp) : r->epoch;
 
     pthread_mutex_lock(&l->mutex);
+    struct load_file *file = &l->file[l->open_file];
+
     if (r->status != 0)
-        l->is_incomplete = true;
+        l->is_incomplete = file->has_refused = true;
     for (size_t i = 0; i < r->outcomes; i++) {
         const struct sluice_outcome *o = &r->outcome[i];
 
@@ -253,6 +259,10 @@ void send_load_receipt(struct send_load *l, const struct pending *p, const struc
             outcome_take(l, p, r, epoch, i);
         const size_t range = p->source[i] < LOAD_SOURCES_MAX ? l->source[p->source[i]].range : 0;
 
+        file->has_refused |=
+            o->reason != sluice_v1_Reason_REASON_NONE && o->reason != sluice_v1_Reason_DUPLICATE;
+        if (o->index != 0)
+            file->first = file->found++ == 0 ? o->index : MIN(file->first, o->index);
         if (o->reason == sluice_v1_Reason_REASON_NONE && range > 0) {
             l->range[range - 1].events++;
             l->range[range - 1].is_unsaved = true;
@@ -291,6 +301,28 @@ static void announcement_save(struct send_load *l, bool is_open)
     file->is_announced = is_open;
 }
 
+/* Queues the open file's spans. Rows that a run has skipped are in the records of earlier starts,
+ * and if those are not known, anywhere. */
+static void spans_save(struct send_load *l, bool is_finished)
+{
+    const struct load_file *file = &l->file[l->open_file];
+    uint64_t earlier = UINT64_MAX;
+
+    for (size_t i = file->noted_begin; i < file->noted_end; i++)
+        if (is_earlier_start(l, &l->range[i], l->open_file))
+            earlier = MIN(earlier, l->range[i].first.index);
+    if (!ALLOC_GROW(l->unsent_span, l->unsent_span_room, l->unsent_spans + file->spans))
+        return;
+    for (size_t i = 0; i < file->spans; i++) {
+        sluice_v1_LoadSpan *s = &l->unsent_span[l->unsent_spans++];
+
+        *s = file->span[i];
+        s->is_finished = is_finished;
+        s->needs_feed = !file->is_continued && file->found < file->record.rows;
+        s->first = !file->is_continued ? file->first : earlier < UINT64_MAX ? earlier : 1;
+    }
+}
+
 void send_load_file_begin(struct send_load *l, unsigned file, bool is_continued)
 {
     if (l == NULL)
@@ -305,6 +337,7 @@ void send_load_file_begin(struct send_load *l, unsigned file, bool is_continued)
     for (size_t i = l->file[file].noted_begin; is_continued && i < l->file[file].noted_end; i++)
         l->range[i].is_own |= is_earlier_start(l, &l->range[i], file);
     announcement_save(l, true);
+    spans_save(l, false);
     pthread_mutex_unlock(&l->mutex);
     (void)send_load_flush(l, SAVE_MS, false);
 }
@@ -353,12 +386,19 @@ void send_load_file_end(struct send_load *l, bool is_whole)
     pthread_mutex_unlock(&l->mutex);
 }
 
+void send_load_file_vouch(struct send_load *l)
+{
+    if (l != NULL && !l->is_refused && !l->file[l->open_file].has_refused)
+        spans_save(l, true);
+}
+
 void send_load_file_skip(struct send_load *l)
 {
     if (l == NULL)
         return;
     pthread_mutex_lock(&l->mutex);
     l->file[l->open_file].is_ended = true;
+    spans_save(l, true);
     announcement_save(l, false);
     pthread_mutex_unlock(&l->mutex);
 }

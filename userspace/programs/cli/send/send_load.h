@@ -71,6 +71,12 @@ struct load_file {
     bool is_announced; /* the cluster has been told that its load begins, and not that it ends */
     size_t noted_begin, noted_end; /* the places of earlier runs' ranges in send_load.range */
     bool is_continued, is_ended;   /* this run has skipped its beginning; has reached its end */
+
+    sluice_v1_LoadSpan *span; /* of its sources; owned */
+    size_t spans;
+    uint64_t found,
+        first; /* the rows that receipts have found in records, and the first of those */
+    bool has_refused;
 };
 
 struct send_load {
@@ -96,6 +102,8 @@ struct send_load {
     size_t paths, path_room;
     sluice_v1_Load *unsent; /* records that wait for send_load_flush() */
     size_t unsent_n, unsent_room;
+    sluice_v1_LoadSpan *unsent_span; /* the same */
+    size_t unsent_spans, unsent_span_room;
     uint64_t patience_ms, retry_ns; /* of that function; retry_ns is monotonic */
 
     bool can_compare;    /* the node answers questions about rows */
@@ -129,6 +137,8 @@ void send_load_file_begin(struct send_load *l, unsigned file, bool is_continued)
 bool send_load_note(struct send_load *l);
 /* No more receipts of the open file will come. With is_whole, it was read to its end. */
 void send_load_file_end(struct send_load *l, bool is_whole);
+/* After that, if it had no bad row: coverage may rely on the file, unless a row was refused. */
+void send_load_file_vouch(struct send_load *l);
 /* An earlier start has stored all of the open file. */
 void send_load_file_skip(struct send_load *l);
 /* Ends the open file and the run. */

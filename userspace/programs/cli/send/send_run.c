@@ -264,6 +264,8 @@ static int file_end(struct send_run *r)
     if (rc == 0 && !send_is_interrupted())
         send_load_file_end(r->load, true);
     send_compare_file_end(r);
+    if (rc == 0 && !send_is_interrupted() && r->file_bad == 0)
+        send_load_file_vouch(r->load);
     send_resume_save(&r->resume, stored, stored == r->ordinal && r->file_bad == 0);
     return rc;
 }

@@ -102,6 +102,20 @@ uint32_t pipeline_gaps_count(void *arg, const struct gaps_question *q)
     return n;
 }
 
+static void copy_run(void *arg)
+{
+    const struct question *q = arg;
+
+    gaps_copy(q->ret, store_gaps(q->p->store));
+}
+
+int pipeline_gaps_copy(void *arg, struct cluster_gaps *ret)
+{
+    const struct pipeline *p = arg;
+
+    return cluster_call(p->cluster, copy_run, &(struct question){ p, NULL, ret }) < 0 ? -EAGAIN : 0;
+}
+
 int pipeline_gaps(struct pipeline *p, const sluice_v1_GapsRequest *request,
                   const struct admin_asker *asker, sluice_v1_GapsResponse *ret,
                   char error[ADMIN_ERROR_BYTES])

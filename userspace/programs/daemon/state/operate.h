@@ -131,6 +131,7 @@ bool pipeline_note_frontier(struct pipeline *p, const struct record_source *log,
 bool pipeline_gaps_status(struct pipeline *p, sluice_v1_GapsStatus *ret);
 void pipeline_gaps_feeds(struct pipeline *p, sluice_v1_StatusResponse *ret);
 uint32_t pipeline_gaps_count(void *arg, const struct gaps_question *q);
+int pipeline_gaps_copy(void *arg, struct cluster_gaps *ret);
 /* Writes a LOG_GAPS, and waits until this node has applied it. */
 int pipeline_gaps_commit(struct pipeline *p, struct gaps_entry *entry, size_t bytes,
                          uint64_t timeout_ns, char error[ADMIN_ERROR_BYTES]);

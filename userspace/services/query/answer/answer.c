@@ -17,6 +17,7 @@
 #include "event/rows.h"
 #include "pattern/pattern_set.h"
 #include "query/answer/changed.h"
+#include "query/answer/coverage.h"
 #include "query/answer/unreplaced.h"
 #include "query/bars/bars.h"
 #include "query/bars/dates.h"
@@ -242,6 +243,7 @@ static int take_overlaps(struct asking *a, char error[ANSWER_ERROR_BYTES])
 
     if (r->as_sent || r->log_order || r->withdrawal != 0 || q->sources > 0 || r->has_times ||
         r->market == sluice_v1_QueryRequest_Market_LATEST || market_gives_books(r) ||
+        rows_are_coverage(r) ||
         (q->types > 0 && memchr(q->type, sluice_v1_EventType_TRADE, q->types) == NULL) ||
         (p != NULL && (!pattern_may_match_type(p, "trade") ||
                        pattern_texts_of(p, "source", is_first_text, &texts))))
@@ -509,6 +511,8 @@ static int give(struct asking *a, char error[ANSWER_ERROR_BYTES])
     case sluice_v1_QueryRequest_What_BARS:
     case sluice_v1_QueryRequest_What_BARS_WITH_OPTIONS:
         return give_bars(a, error);
+    case sluice_v1_QueryRequest_What_COVERAGE:
+        return coverage_answer(a->from, &a->query, r, a->sink, a->result, error);
     default:
         return rows_are_counts(r) ? give_counts(a, error) : -EOPNOTSUPP;
     }
@@ -539,7 +543,7 @@ static int give_and_count(struct asking *a, char error[ANSWER_ERROR_BYTES])
         asked.from_ns = a->result->bars_from_ns;
         asked.to_ns = a->result->bars_to_ns;
     }
-    if (e >= 0 && a->from->counts_withdrawn)
+    if (e >= 0 && a->from->counts_withdrawn && !rows_are_coverage(a->request))
         unreplaced_count(a->from->parts, &asked, a->request, a->result, a->from->periods);
     if (e >= 0 && a->from->changed != NULL)
         e = changed_list(a->from->parts, &asked, a->result, a->from->changed);

@@ -35,6 +35,7 @@ struct answer_sink {
     int (*book)(void *arg, const struct book_out *book); /* for books over time; may be NULL */
 };
 
+struct coverage;
 struct dates;
 struct market;
 struct changed_trades;
@@ -57,6 +58,7 @@ struct answer_from {
     struct dates *dates;                /* for all slices; NULL: there is one */
     struct standing *standing;          /* the same */
     struct overlaps **overlaps;         /* the same */
+    struct coverage **coverage;         /* the same */
     struct scans **scans;               /* the same */
     bool counts_withdrawn;              /* for query_result.withdrawn and has_other_quotes */
     struct unreplaced_periods *periods; /* gets the times of those events; may be NULL */

@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "cluster/cluster.h"
 #include "net/heartbeat.h"
+#include "query/answer/coverage.h"
 #include "query/bars/overlaps.h"
 #include "query/follow/position.h"
 #include "query/market/market.h"
@@ -122,6 +123,7 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
                                 .standing = &q->standing,
                                 .overlaps = &q->overlaps,
                                 .scans = &q->scans,
+                                .coverage = &q->coverage,
                                 .hole = &q->hole };
 
     if (q->end.last_index == 0)
@@ -174,6 +176,7 @@ static void account(struct live_query *q, const struct query_result *done, uint6
     q->end.gaps = MAX(q->end.gaps, done->gaps);
     q->end.doubtful_books += done->doubtful_books;
     q->end.has_other_quotes |= done->has_other_quotes;
+    q->end.uncovered += done->uncovered;
     q->end.withdrawn += done->withdrawn;
     q->end.has_misfits |= done->has_misfits;
     q->end.withdrawal = done->withdrawal ?: q->end.withdrawal;
@@ -414,7 +417,7 @@ uint32_t live_query_gaps(const struct live_query *q)
 {
     const struct gaps_question question = gaps_question_of(&q->request, &q->watch);
 
-    if (q->is_get || q->gaps.count == NULL ||
+    if (q->is_get || q->gaps.count == NULL || rows_are_coverage(&q->request) ||
         q->request.market == sluice_v1_QueryRequest_Market_BOOK)
         return q->end.gaps;
     const uint32_t gaps = q->gaps.count(q->gaps.arg, &question);
@@ -429,6 +432,8 @@ void live_query_rest(struct live_query *q)
     standing_fini(&q->standing);
     overlaps_free(q->overlaps);
     scans_close(q->scans);
+    coverage_free(q->coverage);
+    q->coverage = NULL;
     q->market = NULL;
     q->bars = NULL;
     q->overlaps = NULL;

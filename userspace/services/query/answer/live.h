@@ -63,6 +63,7 @@ struct live_query {
     struct dates dates;
     struct standing standing;
     struct overlaps *overlaps;
+    struct coverage *coverage;
     struct scans *scans;
     bool has_unread_dates; /* the caller has to tell it */
     uint64_t lag_ms;       /* of the node, before the first slice; UINT64_MAX: not known */

@@ -395,7 +395,7 @@ static int add_later_amendments(struct check *c)
 /* Gives a query without types those that its answer is made of. */
 static void take_types(struct query *q, const sluice_v1_QueryRequest *r)
 {
-    const bool is_bars = r->what >= sluice_v1_QueryRequest_What_BARS;
+    const bool is_bars = r->what == sluice_v1_QueryRequest_What_BARS;
     const bool is_market = r->market != sluice_v1_QueryRequest_Market_NO_MARKET;
 
     if (r->book_quotes) {
@@ -551,6 +551,9 @@ static void count_types(struct parts *p, const struct query *q,
         result->withdrawn += c.missing;
         if (periods != NULL && c.missing > 0)
             add_period(periods, &c);
+        if (periods != NULL && periods->visit != NULL && (e != 0 || c.missing > 0) &&
+            choose(&c, &asked))
+            periods->visit(periods->arg, &c.hidden, c.w);
         free(c.key);
         free(c.later_key);
         free(c.symbol);

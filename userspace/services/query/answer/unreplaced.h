@@ -16,6 +16,9 @@
 /* When the events were that each withdrawal has taken. If there are more withdrawals, the last
  * period takes in the rest, and has neither a number nor a source. */
 struct unreplaced_periods {
+    /* If not NULL, it gets a query for the hidden events of each such withdrawal. */
+    void (*visit)(void *arg, const struct query *hidden, const struct withdrawal *w);
+    void *arg;
     uint32_t n;
     struct unreplaced_period {
         uint32_t withdrawal;

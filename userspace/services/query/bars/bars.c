@@ -74,24 +74,7 @@ struct bars {
 
 static int find_calendar(struct bars *a, const char *name, const struct calendar **ret)
 {
-    struct making *m = &a->making;
-
-    /* The configuration's own calendar of that name comes first. */
-    for (uint32_t i = 0; i < m->calendars->n; i++) {
-        if (strcmp(m->calendars->calendar[i]->name, name) == 0) {
-            *ret = m->calendars->calendar[i];
-            return 0;
-        }
-    }
-    if (strcmp(name, CALENDAR_CME) != 0)
-        return REFUSE(m, "the configuration has no calendar '%s'; us_equities and cme are built in",
-                      name);
-    const int e = calendar_set_init_cme(&a->cme);
-
-    if (e < 0)
-        return e == -ENOMEM ? e : REFUSE(m, CALENDAR_NO_ZONE);
-    *ret = a->cme.calendar[0];
-    return 0;
+    return periods_find_calendar(a->making.calendars, &a->cme, name, ret, a->making.error);
 }
 
 static int take_calendars(struct bars *a, const struct calendar_set *set)
@@ -178,12 +161,6 @@ static int choose_conditions(struct bars *a)
 /* A second call adds the table of the setting. */
 static int take_rules(struct bars *a)
 {
-    static const unsigned sessions[] = {
-        [sluice_v1_QueryRequest_Hours_PRE] = 1u << SESSION_PRE,
-        [sluice_v1_QueryRequest_Hours_REGULAR] = 1u << SESSION_REGULAR,
-        [sluice_v1_QueryRequest_Hours_POST] = 1u << SESSION_POST,
-        [sluice_v1_QueryRequest_Hours_EXTENDED] = PERIODS_EXTENDED,
-    };
     struct making *m = &a->making;
     sluice_v1_QueryRequest *r = &a->request;
     const char *wrong = bars_options_end(r);
@@ -197,7 +174,7 @@ static int take_rules(struct bars *a)
     if (r->bar_local_midnight && a->zone == NULL)
         return REFUSE(m, "local midnight needs a zone: give --time-zone, " SETTINGS_ZONE_ADVICE);
     m->periods = (struct periods){ bars_length_s(r), r->bar_from_monday, a->zone,
-                                   sessions[r->bar_session], .months = r->bar_months };
+                                   periods_sessions(r->bar_session), .months = r->bar_months };
     m->periods.follows_clocks = r->bar_local_midnight && !periods_are_days(&m->periods);
     m->set.has_turnover = r->bar_vwap;
     m->query.from_ns = a->from_ns;

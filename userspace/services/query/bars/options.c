@@ -122,6 +122,8 @@ const char *bars_options_end(sluice_v1_QueryRequest *r)
 
 bool bars_need_zone(const sluice_v1_QueryRequest *r)
 {
+    if (r->what == sluice_v1_QueryRequest_What_COVERAGE)
+        return r->bar_calendar[0] == '\0' && r->bar_session == 0;
     return (r->bar_local_midnight || bars_length_s(r) % PERIODS_DAY_S == 0) &&
            r->bar_session == sluice_v1_QueryRequest_Hours_ALL_DAY;
 }

@@ -3,10 +3,36 @@
  */
 #include "query/bars/periods.h"
 
+#include <errno.h>
+#include <string.h>
+
 #include "base/date.h"
+#include "base/text_fault.h"
 
 #define MONDAY_S        (3 * PERIODS_DAY_S) /* 1970-01-01 is a Thursday */
 #define CLOSED_DAYS_MAX 366                 /* no bar reaches over a longer closure */
+
+int periods_find_calendar(const struct calendar_set *set, struct calendar_set *cme,
+                          const char *name, const struct calendar **ret,
+                          char error[CALENDAR_ERROR_BYTES])
+{
+    for (uint32_t i = 0; i < set->n; i++) {
+        if (strcmp(set->calendar[i]->name, name) == 0) {
+            *ret = set->calendar[i];
+            return 0;
+        }
+    }
+    if (strcmp(name, CALENDAR_CME) != 0)
+        return text_refuse(
+            error, CALENDAR_ERROR_BYTES,
+            "the configuration has no calendar '%s'; us_equities and cme are built in", name);
+    const int e = calendar_set_init_cme(cme);
+
+    if (e < 0)
+        return e == -ENOMEM ? e : text_refuse(error, CALENDAR_ERROR_BYTES, CALENDAR_NO_ZONE);
+    *ret = cme->calendar[0];
+    return 0;
+}
 
 static uint64_t ns_of(int64_t s)
 {

@@ -48,6 +48,17 @@ static inline uint64_t periods_longest_ns(const struct periods *p)
     return (uint64_t)p->length_s * NS_PER_S * (p->follows_clocks ? 2 : 1);
 }
 
+/* periods.sessions for a request's bar_session, whose numbers follow those of the sessions. */
+static inline unsigned periods_sessions(unsigned hours)
+{
+    return hours == 0 ? 0 : hours + 1 <= SESSION_POST ? 1u << (hours + 1) : PERIODS_EXTENDED;
+}
+
+/* Finds a calendar in the set, or else makes CALENDAR_CME in `cme`, which begins as zeros. */
+int periods_find_calendar(const struct calendar_set *set, struct calendar_set *cme,
+                          const char *name, const struct calendar **ret,
+                          char error[CALENDAR_ERROR_BYTES]);
+
 /* c is needed only with sessions. until_ns is UINT64_MAX at the end of time. */
 struct period periods_find(const struct periods *p, const struct calendar *c, uint64_t ns);
 

@@ -223,7 +223,8 @@ int standing_read(struct standing *s, struct parts *p, const struct query *q,
 /* --- counts ----------------------------------------------------------------------------------- */
 
 struct recounting {
-    struct standing standing;
+    struct parts *parts;
+    struct changes *changes; /* of the window */
     const struct query *query;
     enum query_group group;
     struct query_count **groups; /* these three are the caller's */
@@ -260,7 +261,7 @@ static int compare_matches(struct recounting *r, struct scan *scan, const struct
     struct index_fields f;
     struct event_out event;
     const int before = scan_event(scan, row, &event) ?: q->match(q->match_arg, &event);
-    const int now = before < 0 ? before : amendments_match(&r->standing.changes, change, &event, q);
+    const int now = before < 0 ? before : amendments_match(r->changes, change, &event, q);
 
     if (now < 0 || now == before)
         return MIN(now, 0);
@@ -279,7 +280,7 @@ static int compare_rows(void *arg, struct scan *scan, const struct scan_row *row
     int e = 0;
 
     for (const struct scan_row *end = row + n; e == 0 && row < end; row++) {
-        const struct change *change = changes_of_row(&r->standing.changes, scan, row);
+        const struct change *change = changes_of_row(r->changes, scan, row);
 
         e = change != NULL ? compare_matches(r, scan, row, change) : 0;
     }
@@ -287,9 +288,9 @@ static int compare_rows(void *arg, struct scan *scan, const struct scan_row *row
 }
 
 /* A pattern has to see each void row of the type, and each corrected trade before and after. */
-static int recount_matches(struct recounting *r, struct parts *p, uint8_t type)
+static int recount_matches(struct recounting *r, uint8_t type)
 {
-    const struct changes *c = &r->standing.changes;
+    const struct changes *c = r->changes;
     struct query q = *r->query;
     struct query_reader reader = { .arg = r,
                                    .fields = EVENT_TOP_BIT(sluice_v1_Event_source_tag),
@@ -308,17 +309,18 @@ static int recount_matches(struct recounting *r, struct parts *p, uint8_t type)
         q.from_ns = row->type == type ? MIN(q.from_ns, row->time_ns) : q.from_ns;
         q.to_ns = row->type == type ? MAX(q.to_ns, row->time_ns + 1) : q.to_ns;
     }
-    return search_read(NULL, p, &q, &reader, r->result);
+    return search_read(NULL, r->parts, &q, &reader, r->result);
 }
 
-static int recount_window(struct recounting *r, struct parts *p)
+static int recount_window(void *recounting, struct changes *c)
 {
-    const struct changes *c = &r->standing.changes;
+    struct recounting *r = recounting;
     int e = 0;
 
+    r->changes = c;
     if (r->query->match != NULL)
-        return recount_matches(r, p, sluice_v1_EventType_TRADE)
-                   ?: recount_matches(r, p, sluice_v1_EventType_BAR);
+        return recount_matches(r, sluice_v1_EventType_TRADE)
+                   ?: recount_matches(r, sluice_v1_EventType_BAR);
     for (uint32_t i = 0; e == 0 && i < c->voids_n; i++) {
         const struct void_row *row = &c->voids[i];
         const struct name *name =
@@ -351,23 +353,32 @@ static int fit_range(struct parts *p, struct query *q)
     return e;
 }
 
+int standing_changes(struct parts *p, const struct query *q, struct query_result *result,
+                     int (*each)(void *arg, struct changes *c), void *arg)
+{
+    struct standing s = { .width_ns = AMENDMENTS_WINDOW_NS };
+    struct query range = *q;
+
+    if (!may_change(q))
+        return 0;
+    int e = fit_range(p, &range);
+
+    for (uint64_t ns = range.from_ns; e == 0 && ns < range.to_ns; ns = s.to_ns)
+        e = move_window(&s, p, &range, ns, false, result) ?: each(arg, &s.changes);
+    standing_fini(&s);
+    return e;
+}
+
 int standing_counts(struct parts *p, const struct query *q, enum query_group group,
                     struct query_count **groups, size_t *n, struct query_result *result)
 {
-    struct recounting r = {
-        { .width_ns = AMENDMENTS_WINDOW_NS }, q, group, groups, n, .result = result
-    };
-    struct query range = *q;
-    int e;
+    struct recounting r = { p, NULL, q, group, groups, n, .result = result };
 
-    if (!may_change(q) || result->late || result->full)
+    if (result->late || result->full)
         return 0;
-    e = fit_range(p, &range);
-    for (uint64_t ns = range.from_ns; e == 0 && ns < range.to_ns; ns = r.standing.to_ns)
-        e = move_window(&r.standing, p, &range, ns, false, result) ?: recount_window(&r, p);
-    e = e ?: add_differences(&r);
+    const int e = standing_changes(p, q, result, recount_window, &r) ?: add_differences(&r);
+
     *n = e == 0 ? *n : 0;
-    standing_fini(&r.standing);
     free(r.difference);
     return MIN(e, 0);
 }

@@ -32,6 +32,11 @@ void standing_fini(struct standing *s);
 int standing_read(struct standing *s, struct parts *p, const struct query *q,
                   struct query_reader *to, struct query_result *ret);
 
+/* Gives each() the changes of the query's range, one window after the other. Returns 1 if the query
+ * has ended late or full. */
+int standing_changes(struct parts *p, const struct query *q, struct query_result *result,
+                     int (*each)(void *arg, struct changes *c), void *arg);
+
 /* Takes the result of query_counts() for q, and leaves only the events that
  * standing_read() gives. If that ends late or full, no groups are left. */
 int standing_counts(struct parts *p, const struct query *q, enum query_group group,

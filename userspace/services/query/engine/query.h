@@ -33,6 +33,7 @@ struct query_place {
 };
 
 struct buffer;
+struct cluster_gaps;
 struct gaps_question;
 struct overlaps;
 struct run;
@@ -41,6 +42,7 @@ struct run;
 struct query_gaps {
     uint32_t (*count)(void *arg, const struct gaps_question *q);
     void *arg;
+    int (*copy)(void *arg, struct cluster_gaps *ret); /* as gaps_copy(); may be NULL */
 };
 
 /* The work that a query has done so far, for another thread to read. */
@@ -128,6 +130,7 @@ struct query_result {
     bool has_unread_dates; /* daily bars before a date may be missing: see query/bars/dates.h */
     uint64_t withdrawn;    /* these two as in QueryEnd */
     uint32_t withdrawal;
+    uint64_t uncovered; /* as in QueryEnd */
     /* In the order of the log: the wanted events that have expired, and the reason for an error. */
     uint64_t expired;
     struct follow_fault fault;

@@ -97,9 +97,15 @@ static int put(struct admin_query *q, enum admin_response_body which, const pb_m
     return n < 0 ? (int)n : 0;
 }
 
+/* Of all counts, only coverage comes in slices. */
+static int pass_count(struct admin_query *q)
+{
+    return q->query.coverage != NULL && relay_pass(&q->relay);
+}
+
 static int on_count(void *arg, const sluice_v1_QueryCount *count)
 {
-    return put(arg, ADMIN_BODY_QUERY_COUNT, sluice_v1_QueryCount_fields, count);
+    return put(arg, ADMIN_BODY_QUERY_COUNT, sluice_v1_QueryCount_fields, count) ?: pass_count(arg);
 }
 
 static int on_bar(void *arg, const struct bar_out *bar, uint32_t n)
@@ -143,7 +149,7 @@ static int write_count(void *arg, const sluice_v1_QueryCount *count)
 {
     struct admin_query *q = arg;
 
-    return budget_check(0) ?: begin_file(q) ?: export_count(q->export, count, q->type_name);
+    return budget_check(0) ?: begin_file(q) ?: export_count(q->export, count, q->type_name) ?: pass_count(q);
 }
 
 static int write_bar(void *arg, const struct bar_out *bar, uint32_t n)

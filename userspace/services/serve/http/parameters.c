@@ -31,9 +31,19 @@
 #define REFUSED     1 /* for a flag_call: the error has a sentence */
 
 /* The routes that take a parameter. NO_ROUTE is for options of the command line alone. */
-enum group { NO_ROUTE, EVENTS, BARS, SUBSCRIBE = 4, GAPS = 8, LATEST = 16, BOOK = 32, ONE = 64 };
+enum group {
+    NO_ROUTE,
+    EVENTS,
+    BARS,
+    SUBSCRIBE = 4,
+    GAPS = 8,
+    LATEST = 16,
+    BOOK = 32,
+    ONE = 64,
+    COVERAGE = 128
+};
 #define NOT_BOOK  (EVENTS | BARS | LATEST)
-#define ANY_QUERY (NOT_BOOK | BOOK)
+#define ANY_QUERY (NOT_BOOK | BOOK | COVERAGE)
 
 /* Its texts point into `values`, and are NULL if they were not given. */
 struct reading {
@@ -150,6 +160,7 @@ static const struct parameter {
     struct flag flag;
 } parameters[] = {
     QUERY_FLAGS(HEADING, ROW, TAKE)
+    COVERAGE_FLAGS(ROW)
     /* These are not in that table, or have another name or other values there. */
     ROW(ANY_QUERY | ONE, "barrier", NULL, FLAG_BOOL(barrier), "")
     ROW(ANY_QUERY | ONE | SUBSCRIBE, "max-lag-s", "N",
@@ -182,7 +193,8 @@ static const struct parameter {
 static int take(struct reading *r, struct flag f, char *value)
 {
     const bool is_switch = f.to.kind == FLAG_IS_SET;
-    const bool counts = command_line_choice("count|group-by", f.name) >= 0;
+    const bool counts =
+        command_line_choice("count|group-by", f.name) >= 0 && !rows_are_coverage(&r->request);
     struct command_words w = { .error = "" };
     bool on = true;
     int e;
@@ -433,6 +445,8 @@ static int end_request(struct reading *r, uint64_t *ret_log_epoch)
         return REFUSE(r->error, "give at for one book, or every with from and to");
     e = COPY(r, "where", q->pattern, r->where) ?: COPY(r, "venue", q->book_venue, r->venue);
     e = e ?: read_after(r, ret_log_epoch) ?: read_times(r, &q->from_ns, &q->to_ns);
+    if (e == 0 && rows_are_coverage(q))
+        return read_bar_zone(r);
     if (e < 0 || q->what != sluice_v1_QueryRequest_What_BARS)
         return e;
     e = read_bar_zone(r) ?: COPY(r, "conditions", q->bar_conditions, r->conditions);
@@ -453,12 +467,16 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct watch_list *ret_watch,
     struct reading r = {
         .with = from, .format = from->accepted, .decimals = NO_DECIMALS, .error = error
     };
-    static const enum group groups[] = {
-        [ROUTE_EVENTS] = EVENTS, [ROUTE_BARS] = BARS, [ROUTE_LATEST] = LATEST, [ROUTE_BOOK] = BOOK
-    };
+    static const enum group groups[] = { [ROUTE_EVENTS] = EVENTS,
+                                         [ROUTE_BARS] = BARS,
+                                         [ROUTE_LATEST] = LATEST,
+                                         [ROUTE_BOOK] = BOOK,
+                                         [ROUTE_COVERAGE] = COVERAGE };
     bool events, is_export;
     int e;
 
+    if (route == ROUTE_COVERAGE)
+        r.request.what = sluice_v1_QueryRequest_What_COVERAGE;
     if (route == ROUTE_BARS) {
         r.request.what = sluice_v1_QueryRequest_What_BARS;
         r.request.bar_minutes = 1;
@@ -485,7 +503,8 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct watch_list *ret_watch,
         return REFUSE(error, "changes takes the format json, and no follow");
     events = ret->what == sluice_v1_QueryRequest_What_EVENTS;
     /* Only events as JSON can say that more follow. All other answers would be cut silently. */
-    is_export = (events || route == ROUTE_BARS) && ret_output->format > FORMAT_JSON;
+    is_export = (events || route == ROUTE_BARS || route == ROUTE_COVERAGE) &&
+                ret_output->format > FORMAT_JSON;
     if (events && !is_export && !r.has_limit && route == ROUTE_EVENTS && !ret->has_times)
         ret->limit = PARAMETERS_LIMIT;
     if (ret->timeout_ms == 0)

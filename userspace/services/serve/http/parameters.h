@@ -67,7 +67,7 @@ struct http_output {
     char columns[EXPORT_COLUMNS_BYTES];
 };
 
-enum query_route { ROUTE_EVENTS, ROUTE_BARS, ROUTE_LATEST, ROUTE_BOOK };
+enum query_route { ROUTE_EVENTS, ROUTE_BARS, ROUTE_LATEST, ROUTE_BOOK, ROUTE_COVERAGE };
 
 /* A type that is not known is taken for the name of an unknown type. The caller owns *ret_watch
  * and *ret_times, which begins empty, also after an error. */

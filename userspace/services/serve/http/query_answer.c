@@ -125,7 +125,7 @@ static int on_count(void *arg, const sluice_v1_QueryCount *count)
 {
     struct query_stream *q = arg;
 
-    return budget_check(0) ?: export_count(q->export, count, q->type_name);
+    return budget_check(0) ?: export_count(q->export, count, q->type_name) ?: q->query.coverage != NULL && relay_pass(&q->relay);
 }
 
 static int on_bar(void *arg, const struct bar_out *bar, uint32_t n)
@@ -292,6 +292,8 @@ static const char *rows_name(const struct query_stream *q)
 {
     if (q->query.request.market == sluice_v1_QueryRequest_Market_BOOK_OVER_TIME)
         return "levels";
+    if (rows_are_coverage(&q->query.request))
+        return "coverage";
     return q->query.request.what == sluice_v1_QueryRequest_What_EVENTS ? "events"
            : q->query.request.what == sluice_v1_QueryRequest_What_BARS ? "bars"
                                                                        : "counts";
@@ -523,6 +525,8 @@ static void finish(struct query_stream *q, struct http_connection *c)
                  codes);
     if (q->query.end.gaps > 0)
         snprintf(gaps, sizeof gaps, ",\"gaps\":%" PRIu32, q->query.end.gaps);
+    if (rows_are_coverage(r))
+        snprintf(gaps, sizeof gaps, ",\"uncovered\":%" PRIu64, q->query.end.uncovered);
     if (q->query.end.withdrawn > 0)
         snprintf(gaps + strlen(gaps), sizeof gaps - strlen(gaps), ",\"withdrawn\":%" PRIu64,
                  q->query.end.withdrawn);
@@ -779,4 +783,8 @@ void http_answer_latest(struct http_answerer *a, struct http_connection *c)
 void http_answer_book(struct http_answerer *a, struct http_connection *c)
 {
     answer(a, c, ROUTE_BOOK);
+}
+void http_answer_coverage(struct http_answerer *a, struct http_connection *c)
+{
+    answer(a, c, ROUTE_COVERAGE);
 }

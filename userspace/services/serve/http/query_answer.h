@@ -15,6 +15,7 @@ void http_answer_events(struct http_answerer *a, struct http_connection *c);
 void http_answer_bars(struct http_answerer *a, struct http_connection *c);
 void http_answer_latest(struct http_answerer *a, struct http_connection *c);
 void http_answer_book(struct http_answerer *a, struct http_connection *c);
+void http_answer_coverage(struct http_answerer *a, struct http_connection *c);
 /* Answers with one event, which may have to be downloaded or waited for. */
 void http_answer_slow_event(struct http_answerer *a, struct http_connection *c,
                             const struct live_get *get, const struct http_output *output);

@@ -329,6 +329,7 @@ static const struct route {
     { "/proof/", http_answer_proof, ADMIN_PROOF_OF_EVENT, true },
     { "/consistency/", http_answer_consistency, ADMIN_PROOF, true },
     { "/bars", http_answer_bars, ADMIN_QUERY, true },
+    { "/coverage", http_answer_coverage, ADMIN_QUERY, true },
     { "/latest", http_answer_latest, ADMIN_QUERY, true },
     { "/book", http_answer_book, ADMIN_QUERY, true },
     { "/subscribe", http_answer_subscribe, ADMIN_TAIL, true },

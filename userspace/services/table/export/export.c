@@ -136,9 +136,10 @@ static struct column describe(const struct export *x, unsigned at, const struct 
                      ? COLUMN_TEXT
                      : schema_column_type(group, COLUMN_FOR_ARROW);
     } else if (rows_are_counts(r)) {
-        c.type = at == ROWS_COUNT_EVENTS                            ? COLUMN_LONG
-                 : r->what == sluice_v1_QueryRequest_What_BY_MINUTE ? COLUMN_TIME
-                                                                    : COLUMN_TEXT;
+        c.type = at == ROWS_COUNT_EVENTS ? COLUMN_LONG
+                 : r->what == sluice_v1_QueryRequest_What_BY_MINUTE || rows_coverage_is_time(at)
+                     ? COLUMN_TIME
+                     : COLUMN_TEXT;
     } else {
         c = *event_column(at);
     }
@@ -526,16 +527,26 @@ int export_count(struct export *x, const sluice_v1_QueryCount *count,
     if (x->options.format == EXPORT_TEXT)
         return rows_count(&x->text, x->request->what, count, type_name);
     for (struct column_vector *v = b->vector; v < b->vector + b->schema.columns; v++) {
+        const unsigned at = x->chosen->at[v - b->vector];
+
         if (x->chosen->field[v - b->vector] != NULL) {
             if (!count->has_no_value)
                 put_group_value(v, b->rows, count->name);
-        } else if (v->column->type == COLUMN_LONG)
+        } else if (v->column->type == COLUMN_LONG) {
             column_put_long(v, b->rows, (int64_t)count->events);
-        else if (v->column->type == COLUMN_TIME)
-            (void)column_put_time(b, v, count->minute * 60 * NS_PER_S);
-        else if ((group = rows_group(made, x->request->what, count, TIME_FORM_SHORT,
-                                     type_name))[0] != '\0')
-            (void)column_put_any_text(v, b->rows, group, strlen(group));
+        } else if (v->column->type == COLUMN_TIME) {
+            const uint64_t ns = at == ROWS_COUNT_GROUP ? count->minute * 60 * NS_PER_S
+                                                       : rows_coverage_ns(count, at);
+
+            if (ns != UINT64_MAX)
+                (void)column_put_time(b, v, ns);
+        } else {
+            group = at == ROWS_COUNT_GROUP
+                        ? rows_group(made, x->request->what, count, TIME_FORM_SHORT, type_name)
+                        : rows_coverage_text(made, count, at, TIME_FORM_SHORT, type_name);
+            if (group[0] != '\0')
+                (void)column_put_any_text(v, b->rows, group, strlen(group));
+        }
     }
     b->rows++;
     return write_if_full(x);

@@ -91,6 +91,10 @@ static void list_all(struct rows_columns *ret, const sluice_v1_QueryRequest *r, 
         for (unsigned i = 0; i < BOOK_COLUMNS; i++)
             if (!is_text || book_columns[i].text_name != NULL)
                 add(ret, i, is_text ? book_columns[i].text_name : book_columns[i].name);
+    } else if (rows_are_coverage(r)) {
+        for (unsigned i = 0; i < ROWS_COVERAGE_COLUMNS; i++)
+            if (rows_coverage_name(r, i) != NULL)
+                add(ret, i, rows_coverage_name(r, i));
     } else if (rows_are_counts(r)) {
         if (rows_group_name(r) != NULL)
             add(ret, ROWS_COUNT_GROUP, rows_group_name(r));
