@@ -139,6 +139,7 @@ WAYS = [
     Way("sluice replay pause", codes=(1,), says="is not running"),
     Way("sluice replay cancel"),
     Way("sluice deadletter show", codes=(1,), says="no dead letter"),
+    Way("sluice gaps --producer", codes=(2,), says="no tracked producer"),
     Way("sluice gaps forget", codes=(1,), says="no such collector"),
     Way("sluice archive accept-loss", codes=(1,), says="4711"),
     Way("sluice archive take-over", add="--yes"),
