@@ -3,8 +3,8 @@
  * the client was opened to wait without a limit.
  *
  * After NOT_LEADER or a broken connection, nobody knows whether a batch is stored. With ids from
- * the client, the batch can be sent again, because the cluster recognises every repeat. Any other id
- * is a random prefix for the request, followed by the event's position.
+ * the client, the batch can be sent again, because the cluster recognises every repeat. Any other
+ * id is a random prefix for the request, followed by the event's position.
  *
  * Thread:  that of the request's owner.
  * Memory:  18 bytes for each such event.

@@ -23,8 +23,8 @@ enum rows_kind {
     ROWS_FIND_IF_WITHDRAWN, /* the node searches only if the source has withdrawals */
     ROWS_COUNT = 3,
     ROWS_FIND_VALUES, /* the digests are those of row_values_digest(); it searches up to as_of */
-    /* Each row is a stored bar, with its index as the name and its slot as the contents. Its verdict
-     * is ROW_DIFFERS if the bar's last revision has other values. */
+    /* Each row is a stored bar, with its index as the name and its slot as the contents. Its
+     * verdict is ROW_DIFFERS if the bar's last revision has other values. */
     ROWS_FIND_REVISED,
 };
 

@@ -433,8 +433,7 @@ static bool events_admit(struct worker *w, struct connection *c, struct http_exc
                            "the events in several requests");
         return true;
     }
-    if (x->has_parent)
-        request.parent = x->parent;
+    request.parent = x->has_parent ? x->parent : NULL;
     if (x->question != NULL)
         duplicates_remove(w, http_trades_known(x), &request);
     if (!x->is_put_events && http_notes_of(w, c)->lacks_ids)

@@ -164,6 +164,33 @@ static enum rates rates_decide(struct worker *w, uint32_t n)
     return RATES_TAKE_ALL;
 }
 
+/* Passes the events through the stages, which get the facts of their request meanwhile. */
+static void events_pass(struct worker *w, struct connection *c, const struct tcp_request *r,
+                        const struct block_request *request)
+{
+    const uint8_t usual = w->stages.arrival;
+
+    if (r->is_rated_whole || r->call != NULL)
+        admit_flush(w); /* neither is for events that came before */
+    if (r->is_rated_whole)
+        w->stages.rates = (uint8_t)rates_decide(w, r->events);
+    w->stages.call = r->call;
+    w->stages.arrival = r->arrival ?: usual;
+    w->stages.history = c->history;
+    w->stages.copies = c->copies;
+    w->stages.extra_is_checked = r->extra_is_checked;
+    w->stages.is_retry = r->is_retry;
+    if (w->tracer != NULL)
+        w->tracer->parent = r->parent;
+    sender_begin(w, c, r->events);
+    sequence_admit(w, &r->batch, r->events, request);
+    w->stages.history = w->stages.copies = false;
+    w->stages.is_retry = w->stages.extra_is_checked = false;
+    w->stages.arrival = usual;
+    w->stages.call = NULL;
+    w->stages.rates = RATES_DECIDE_EACH;
+}
+
 bool tcp_admit(struct worker *w, struct connection *c, const struct tcp_request *r)
 {
     struct block_request request = {
@@ -213,27 +240,7 @@ bool tcp_admit(struct worker *w, struct connection *c, const struct tcp_request 
         count_too_large(w, r->events);
         admit_refused(w, &request, sluice_v1_Reason_BATCH_TOO_LARGE);
     } else {
-        const uint8_t usual = w->stages.arrival;
-
-        if (r->is_rated_whole || r->call != NULL)
-            admit_flush(w); /* neither is for events that came before */
-        if (r->is_rated_whole)
-            w->stages.rates = (uint8_t)rates_decide(w, r->events);
-        w->stages.call = r->call;
-        w->stages.arrival = r->arrival ?: usual;
-        w->stages.history = c->history;
-        w->stages.copies = c->copies;
-        w->stages.extra_is_checked = r->extra_is_checked;
-        w->stages.is_retry = r->is_retry;
-        if (w->tracer != NULL)
-            w->tracer->parent = r->parent;
-        sender_begin(w, c, r->events);
-        sequence_admit(w, &r->batch, r->events, &request);
-        w->stages.history = w->stages.copies = false;
-        w->stages.is_retry = w->stages.extra_is_checked = false;
-        w->stages.arrival = usual;
-        w->stages.call = NULL;
-        w->stages.rates = RATES_DECIDE_EACH;
+        events_pass(w, c, r, &request);
     }
     if (late)
         admit_late_end(w);
