@@ -14,7 +14,7 @@ const { Node, freePort, until } = require('./nodes')
 const HOSTILE = '<img src=x onerror="document.title=1">'
 let page, node, six, trades
 
-const VIEWS = ['overview', 'cluster', 'symbols', 'events', 'why', 'refusals', 'gaps', 'rules', 'deadletters', 'alarms', 'subscriptions', 'archive', 'audit', 'settings']
+const VIEWS = ['overview', 'cluster', 'symbols', 'events', 'why', 'refusals', 'coverage', 'gaps', 'rules', 'deadletters', 'alarms', 'subscriptions', 'archive', 'audit', 'settings']
 
 // The values of the bar that the crosshair is on.
 const crosshair = () => texts('.u-legend .u-value')

@@ -27,13 +27,13 @@ const part = (tag, bytes) => [tag << 3 | 2, ...sized(Buffer.from(bytes))]
 const time = (tag, ms) => [tag << 3 | 1, ...new Uint8Array(new BigUint64Array([BigInt(ms) * 1000000n]).buffer)]
 
 // The batch of one minute has ten trades.
-async function sendMinute(minute, { sources = ['nasdaq'] } = {}) {
+async function sendMinute(minute, { sources = ['nasdaq'], producer = 'gateway-a' } = {}) {
   const events = Array.from({ length: 10 }, (_, n) => minute * 10 + n).flatMap(i => {
     const cents = Math.round(18700 + i / 9 + 60 * Math.sin(i / 170) + 25 * Math.sin(i / 37) + 9 * Math.sin(i * 1.7))
     return part(1, [...whole(1, 1), ...part(2, sources[i % sources.length]), ...part(3, 'T-' + i), ...time(4, BEGIN + i * 6000), ...part(5, 'AAPL'),
       ...part(6, [...whole(1, 2 * cents), ...whole(2, 2), ...whole(3, 100 + i * i % 900)])])
   })
-  const body = Buffer.from([...events, ...part(2, 'gateway-a'), ...whole(3, minute + 1), ...whole(5, 1)])
+  const body = Buffer.from([...events, ...part(2, producer), ...whole(3, minute + 1), ...whole(5, 1)])
   await until('the node takes the batch', async () =>
     (await fetch(node.url + '/ingest', { method: 'POST', headers: { 'Content-Type': 'application/x-protobuf' }, body })).status !== 503)
 }
@@ -41,6 +41,15 @@ async function sendMinute(minute, { sources = ['nasdaq'] } = {}) {
 // The minutes at which the marks of an axis begin and end.
 const marked = async (marks, first, last) => (await marks.locator('.band').evaluateAll(bands => bands.map(b => ['x', 'width'].map(name => parseFloat(b.getAttribute(name))))))
   .map(([x, width]) => [x, x + width].map(hundredths => Math.round(first + hundredths / 100 * (last - first))))
+
+// A collector's report of the numbers that its streams have had, each with the minutes of the first and the last one.
+function report(source, ranges) {
+  const socket = net.connect(node.port, '127.0.0.1').resume()
+  socket.write(Buffer.from([...sized(part(1, whole(1, 1))), ...sized(part(6, [...part(2, source), ...part(3, [...part(1, source), ...part(2, 'host-a'), ...whole(3, 1)]),
+    ...ranges.flatMap(([symbol, first, last, from, to]) => part(5, [...part(1, `${source}/${symbol}/trades`), ...whole(4, first), ...whole(5, last),
+      ...time(6, BEGIN + from * MINUTE), ...time(7, BEGIN + to * MINUTE)]))]))]))
+  return socket
+}
 
 const verdicts = () => texts('.lane:has(b) > div:first-child')
 
@@ -68,7 +77,7 @@ const tests = {
     await sees('#total', '1,680 events.')
     await fits('gap-chart') // the upper 904 pixels are docs/operate/web-page.png
     await page.locator('.mark .tab').first().click()
-    await row(/^anygateway-a151588 batches.*open/)
+    await row(/^nasdaqgateway-a151588 batches.*open/)
     assert.equal(await page.locator('tbody tr').count(), 1)
     assert.deepEqual(await fields(), [DATE + ' 14:49:54', DATE + ' 14:58:01'])
   },
@@ -111,12 +120,7 @@ const tests = {
   async "a collector's gap is shown at its source, and only in the charts that it concerns"() {
     await node.post([0, 30].map(m => trade('K-' + m, { source: 'kraken', symbol: 'BTC/USD', timestamp: at(300 + m) })))
     await node.post([0, 30].map(m => trade('E-' + m, { source: 'kraken', symbol: 'ETH/USD', timestamp: at(300 + m) })))
-    const range = (name, first, last, from, to) => part(5, [...part(1, `kraken/${name}/trades`), ...whole(4, first), ...whole(5, last),
-      ...time(6, BEGIN + from * MINUTE), ...time(7, BEGIN + to * MINUTE)])
-    const socket = net.connect(node.port, '127.0.0.1').resume()
-    socket.write(Buffer.from([...sized(part(1, whole(1, 1))), ...sized(part(6, [...part(2, 'kraken'),
-      ...part(3, [...part(1, 'kraken'), ...part(2, 'host-a'), ...whole(3, 1)]),
-      ...range('BTC/USD', 1, 9, 300, 310), ...range('BTC/USD', 15, 20, 315, 330), ...range('ETH/USD', 1, 20, 300, 330)]))]))
+    const socket = report('kraken', [['BTC/USD', 1, 9, 300, 310], ['BTC/USD', 15, 20, 315, 330], ['ETH/USD', 1, 20, 300, 330]])
     await open('gaps', { source: 'kraken', from: at(300), to: at(360) })
     await row(/^krakenkraken\/BTC\/USD\/trades–10145 numbers.*open/)
     socket.end()
@@ -135,17 +139,17 @@ const tests = {
     await until("the producer's gaps are closed", async () => (await listed('show=open&producer=gateway-a')).length === 0)
     await open('gaps', { from: at(24 * 60) })
     await page.getByRole('link', { name: 'Previous day' }).click()
-    await sees('.lane', /^kraken 4 events1 open gap/)
+    await sees('.lane', /^kraken 4 events! gaps 1 open gap/)
     assert.deepEqual(await fields(), [DATE, at(24 * 60).slice(0, 10)])
-    assert.deepEqual(await verdicts(), ['kraken 4 events1 open gap', 'nasdaq 1,720 eventsmay lack events in 1 gap',
-      'vendor 60 eventsnot tracked by source', 'producer gateway-a1 accepted gap'])
+    assert.deepEqual(await verdicts(), ['kraken 4 events! gaps 1 open gap', 'nasdaq 1,720 events! gaps 1 accepted gap',
+      'vendor 60 events? unknown (not watched)', 'producer gateway-a1 accepted gap'])
     assert.deepEqual(await marked(lane('gateway-a'), -14 * 60, 10 * 60), LOST.toReversed())
     assert.deepEqual((await texts('[data-name=State]')).map(text => text.split(' ')[0]), ['open', 'accepted', 'filled'])
     await fits('timelines')
     await open('gaps', { from: at(100), to: at(170) })
-    assert.deepEqual(await verdicts(), ['nasdaq 700 eventsnot tracked by source', 'producer gateway-aall batches arrived where tracked'])
+    assert.deepEqual(await verdicts(), ['nasdaq 700 events? unknown (not watched)', 'producer gateway-aall batches arrived where tracked'])
     await open('gaps', { from: at(300), to: at(309) })
-    assert.deepEqual(await verdicts(), ['kraken 2 eventscomplete where tracked'])
+    assert.deepEqual(await verdicts(), ['kraken 2 events✓ complete'])
   },
   async 'a range without From says that it leaves out older sources, and each kind of period has its own colour'() {
     await node.post([trade('O-1', { source: 'older', symbol: 'OLD', timestamp: at(-120) })])
@@ -265,7 +269,7 @@ const tests = {
     await other.locator('#events td', { hasText: 'the-newest' }).waitFor()
     await other.close()
   },
-  async "a producer's batches vouch for no source, its gaps concern its own, and the worst kind is on top"() {
+  async "a producer's gaps concern only its sources, and the worst kind is on top"() {
     node = await Node.make('sources')
     const sources = ['one', 'three', 'two'], range = { from: at(0), to: at(10) }
     await node.cli('config', 'set', 'gaps.wait_ms', '10')
@@ -275,13 +279,12 @@ const tests = {
     await sendMinute(5, { sources })
     await page.goto(node.url)
     await open('gaps', range)
-    assert.deepEqual(await texts('.lane:has(b) .note'), [...Array(3).fill('may lack events in 2 gaps'), 'not tracked by source', '2 open gaps'])
+    assert.deepEqual(await texts('.lane:has(b) .note'), [...Array(3).fill('! gaps 2 open gaps'), '? unknown (not watched)', '2 open gaps'])
     assert.deepEqual(await lane('gateway-a').locator('.mark').evaluateAll(marks => marks.map(mark => mark.classList[1])), ['filled', 'open', 'open'])
     await fits('producers')
     for (const minute of [3, 4, 6, 7]) await sendMinute(minute, { sources })
     await sees('.lane', 'gateway-aall batches arrived')
-    assert.deepEqual(await texts('.lane:has(a) > div:has(a) .note'), Array(4).fill('not tracked by source'))
-    assert.equal(await page.locator('rect.tracked').count(), 1)
+    assert.deepEqual(await texts('.lane:has(a) > div:has(a) .note'), Array(4).fill('? unknown (not watched)')) // its events were old
   },
   async 'time that retention or a prune may have removed is not called whole'() {
     const range = { from: at(0), to: at(10) }
@@ -299,6 +302,42 @@ const tests = {
     assert.deepEqual(await marked(page.locator('.mark.removed'), 0, 10), [[0, 10]])
     await node.stop()
   },
+  async "a calendar has each source's days by their states, and a day opens its timeline"() {
+    node = await Node.make('calendar')
+    await node.cli('config', 'set', 'gaps.wait_ms', '10')
+    const hostile = '<img src=x>', file = path.join(node.home, 'vendor.json'), days = source => page.getByRole('region', { name: source }).locator('a.day').allTextContents()
+    for (const minute of [0, 1, 2]) await sendMinute(minute, { sources: ['whole'], producer: 'gateway-w' })
+    for (const minute of [0, 2]) await sendMinute(minute, { sources: [hostile], producer: 'gateway-h' })
+    await node.post([trade('K', { source: 'kraken', symbol: 'BTC/USD', timestamp: at(0) })])
+    const socket = report('kraken', [['BTC/USD', 1, 9, -15 * 60, 11 * 60]])
+    fs.writeFileSync(file, ['02-29', '03-01', '03-04', '03-05'].map(day => JSON.stringify(trade(day, { source: 'vendor', timestamp: `2024-${day}T15:00:00Z` })) + '\n').join(''))
+    await node.send(file)
+    await node.cli('withdraw', 'add', 'vendor', '--from', '2024-03-04T00:00Z', '--to', '2024-03-05T00:00Z', '--yes')
+    await until('the gap is open, and the stream is known', async () =>
+      (await listed('show=open')).length === 1 && (await (await fetch(node.url + '/gaps?show=runs')).text()).includes('kraken/'))
+    socket.end()
+    await page.goto(node.url)
+    await open('coverage', { from: at(1), to: at(2), 'time-zone': 'UTC' }) // the whole day counts
+    const day = Number(DATE.slice(8))
+    assert.deepEqual(await Promise.all(['whole', hostile, 'kraken'].map(days)), [[day + '?'], [day + '!'], [day + '✓']])
+    await open('coverage')
+    await fits('calendar')
+    await page.getByRole('region', { name: hostile }).getByRole('link', { name: `${DATE}: gaps (open gap)` }).click()
+    await row(/^<img src=x>gateway-h/)
+    assert.deepEqual(await fields(), [DATE, at(24 * 60).slice(0, 10)])
+    assert.deepEqual(await verdicts(), [hostile + ' 20 events! gaps 1 open gap', 'producer gateway-h1 open gap'])
+    await open('coverage', { source: 'vendor', calendar: 'us_equities', from: '2024-02-29', to: '2024-03-06' })
+    assert.deepEqual((await days('vendor')).filter(text => !text.endsWith('–')), ['29↓', '1↓', '4×', '5↓'])
+  },
+  async 'a mistyped or untracked source is not said to have no gap'() {
+    for (const view of ['gaps', 'coverage']) {
+      await open(view, { source: 'vendr', from: DATE })
+      await sees('#view :is(.error, .bad)', 'vendr')
+      assert.doesNotMatch(await page.locator('#view').innerText(), /No gap/)
+    }
+    await open('gaps', { source: 'vendor', from: DATE })
+    await sees('.empty', 'Nothing of this choice is tracked')
+  },
   async 'a restarted node without a leader does not claim that nothing is missing'() {
     const nodes = []
     for (const n of [1, 2, 3]) nodes.push(await Node.make('three-' + n, undefined, n))
@@ -309,7 +348,7 @@ const tests = {
     await node.start()
     await page.goto(node.url + '/#/gaps')
     await sees('#view .bad', 'may not know all gaps')
-    assert.doesNotMatch(await page.locator('#view').innerText(), /Nothing was found|No tracked producer|has no gap|Open gaps|where tracked/)
+    assert.doesNotMatch(await page.locator('#view').innerText(), /Nothing was found|is tracked|No gap|Open gaps|where tracked/)
   }
 }
 

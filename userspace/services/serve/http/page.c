@@ -30,6 +30,7 @@
     F(archive_js, "views/archive.js") \
     F(audit_js, "views/audit.js") \
     F(cluster_js, "views/cluster.js") \
+    F(coverage_js, "views/coverage.js") \
     F(dead_letters_js, "views/dead_letters.js") \
     F(events_js, "views/events.js") \
     F(execution_js, "views/execution.js") \

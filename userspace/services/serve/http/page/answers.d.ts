@@ -49,8 +49,9 @@ interface Subscription {
 interface Sender { transport: string, address: string, identity: string, reason: string, member: string, message: string, source: string }
 interface Refusal extends Sender { last: string, count: number }
 interface Refused extends Sender { time: string, node: number, id: string, bytes: string | null, size: number }
-interface Gap { producer: string, sources?: string[], state: string, run: number, first: number, last: number, batches: number, unit?: string, permanent?: boolean, acceptedBy?: string, from: string, to: string }
-interface Run { producer: string, run: number, unit?: string, first: string, last: string, began: string, from?: string, to?: string }
+interface Gap { producer: string, state: string, run: number, first: number, last: number, batches: number, unit?: string, permanent?: boolean, acceptedBy?: string, from: string, to: string, sources?: string[] }
+interface Run { producer: string, run: number, unit?: string, first: string, last: string, began: string, heard: string, from?: string, to?: string, sources?: string[] }
+interface Covered { source: string | null, day: string, events: number, state: string, reason?: string | null, begins?: string | null, ends?: string | null }
 interface Gaps { totals: Record<string, number>, gaps: Gap[], more: boolean, note?: string, from?: string, to?: string }
 interface Withdrawal { number?: number, source?: string, events: number, from: string, to: string }
 interface Remarks { gaps?: number, withdrawn?: number, withdrawals?: Withdrawal[], warnings?: string[], changes?: Changes }

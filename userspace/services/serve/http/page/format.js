@@ -81,6 +81,12 @@ const offset = unixSeconds => -unix('1970-01-01T00:00:00' + offsetText(unixSecon
 /** What the zone's clocks show, like 2026-12-21 10:00:00.000. @param {number} unixSeconds */
 export const clock = unixSeconds => iso(unixSeconds + offset(unixSeconds)).slice(0, 23).replace('T', ' ')
 
+/** In the zone, like 2026-12-21. @param {number} unixSeconds */
+export const dateOf = unixSeconds => clock(unixSeconds).slice(0, 10)
+
+/** @param {string} date @param {number} days */
+export const later = (date, days) => iso(unix(date) + days * 86400).slice(0, 10)
+
 /** A time that the node reads as the same moment. In the hour that clocks show twice, it needs its offset. @param {number} unixSeconds */
 export function stamp(unixSeconds) {
   const own = offset(unixSeconds)

@@ -9,6 +9,7 @@ import { alarms } from './views/alarms.js'
 import { archive } from './views/archive.js'
 import { audit } from './views/audit.js'
 import { cluster, consoles, remember } from './views/cluster.js'
+import { coverage } from './views/coverage.js'
 import { deadLetters } from './views/dead_letters.js'
 import { events } from './views/events.js'
 import { execution } from './views/execution.js'
@@ -29,6 +30,7 @@ const VIEWS = [
   { name: 'events', title: 'Events', open: events, hasRange: true },
   { name: 'why', title: 'Why', open: story },
   { name: 'refusals', title: 'Refusals', open: refusals },
+  { name: 'coverage', title: 'Coverage', open: coverage, hasRange: true },
   { name: 'gaps', title: 'Gaps', open: gaps, hasRange: true },
   { name: 'rules', title: 'Rules and flows', open: rules, group: 'Delivery', subject: 'name' },
   { name: 'execution', title: 'Execution', open: execution, below: 'rules' },

@@ -8,9 +8,17 @@ import { Refusal } from './requests.js'
 
 /** The kinds of periods, the worst first. */
 export const KINDS = ['open', 'permanent', 'accepted', 'withdrawn', 'removed', 'filled', 'dismissed']
+/** The states of coverage, the worst first, with the signs that tell them apart without colours. @type {Record<string, string>} */
+export const STATES = { removed: '×', gaps: '!', unknown: '?', loaded: '↓', complete: '✓', closed: '–' }
 const LABEL_ROOM = 9 // in hundredths of the axis
 const WIDTH_MIN = 0.05 // of a moment, which would be invisible
 const NEARBY_S = 86400
+
+/** @param {string} state of coverage */
+export const stateMark = state => make('span', { class: 'state state-' + state }, `${STATES[state]} ${state}`)
+
+/** @param {Covered} row */
+export const reasonOf = ({ reason }) => (reason ? ` (${reason.replace('-', ' ')})` : '')
 
 /** @param {Gap} g */
 export const stateOf = g => (g.permanent ? 'permanent' : g.state === 'recovered' ? 'filled' : g.state)
