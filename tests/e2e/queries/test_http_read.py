@@ -229,7 +229,7 @@ def test_described():
                 "calendar": "us_equities", "conditions": "cta", "listing-venue": "XNYS", "vwap": "true",
                 "with-stored": "false", "local-midnight": "true", "offsets": "-1s,0", "follow": "false",
                 "group-by": "source", "incomplete": "true",
-                "fill": "false", "producer": "feed-1", "skip": 1, "reason": "bad_request", "address": "127.0.0.1",
+                "fill": "false", "skip": 1, "reason": "bad_request", "address": "127.0.0.1",
                 "identity": "feed-1", "id": "t-1", "transport": "http",
                 "from": "2020-01-01T00:00Z", "to": "now", "time-zone": "UTC", "where": '{"symbol": ["SYM1"]}',
                 "as-of": "9999999", "as-sent": "true", "changes": 5,
@@ -256,6 +256,7 @@ def test_described():
         values = {**examples, **special.get(path, {})}
         queries = [""] + [urlencode({p["name"]: p["schema"].get("enum", [values.get(p["name"])])[0]})
                           for p in parameters if p["in"] == "query" and p["name"] != "withdrawal"  # this log has none
+                          and (path, p["name"]) != ("/gaps", "producer")  # nor a tracked producer
                           and (path, p["name"]) != ("/bars", "after")]  # see test_follow.py
         for query in queries:
             if path == "/subscribe" and not query.startswith("to="):
