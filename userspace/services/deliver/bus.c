@@ -55,8 +55,9 @@ struct bus {
     uint64_t active_ns; /* monotonic: a later report has all that has happened */
 
     /* While this node leads. */
-    uint64_t term;         /* 0: it does not */
-    uint64_t earlier_rule; /* the rules up to this id may have run in another term */
+    uint64_t term;           /* 0: it does not */
+    uint64_t earlier_rule;   /* the rules up to this id may have run in another term */
+    uint64_t earlier_change; /* the last change of a rule when the term began */
     bool disk_is_full;
     struct scanner *scanner;
     bool scans;
@@ -328,6 +329,8 @@ static void open_runners(struct bus *b)
             continue;
         if (rule->changed != rule->id || rule->id <= b->earlier_rule)
             runner_inherit(b->runner[b->runners], cluster_commit_index(b->config.cluster));
+        if (rule->changed <= b->earlier_change)
+            runner_keep_failing(b->runner[b->runners]);
         b->runners++;
     }
     if (!b->scans && b->runners > 0)
@@ -385,6 +388,7 @@ static void begin_lead(struct bus *b, uint64_t term, uint64_t epoch)
     refresh(b);
     b->term = term;
     b->earlier_rule = last_rule_before(b, term);
+    b->earlier_change = b->rules->table.change_index;
     b->recorder.epoch = epoch;
     b->lost_letters = (struct lost_letters){ 0 };
     b->recorded_ns = b->places_ns = clock_monotonic_ns();

@@ -638,6 +638,9 @@ void executor_main(void *lane)
     (void)setpriority(PRIO_PROCESS, (id_t)gettid(), BUS_NICE);
     if (e != NULL) {
         e->runner = r;
+        pthread_mutex_lock(&r->lock);
+        e->last_has_failed = r->failing[ROLE_TARGET];
+        pthread_mutex_unlock(&r->lock);
         result = execute(e);
     }
     free(e);

@@ -243,6 +243,14 @@ void runner_inherit(struct runner *r, uint64_t index)
     r->inherited_ns = clock_monotonic_ns();
 }
 
+void runner_keep_failing(struct runner *r)
+{
+    const sluice_v1_RuleHealth *was = &r->rule.health;
+
+    r->failing[ROLE_TARGET] =
+        was->failing && strncmp(was->error, "the leader ", strlen("the leader ")) != 0;
+}
+
 void runner_stop(struct runner *r)
 {
     pthread_mutex_lock(&r->lock);

@@ -69,6 +69,9 @@ int runner_open(struct runner **ret, const struct runner_host *host,
 /* An earlier runner may have sent the events up to this index, and got no answer. Before the
  * scanner gives it any. */
 void runner_inherit(struct runner *r, uint64_t index);
+/* If the rule was failing under the last leader, it is so until an attempt succeeds. Before the
+ * scanner gives it any event. */
+void runner_keep_failing(struct runner *r);
 /* Ends its deliveries soon, without waiting for that. */
 void runner_stop(struct runner *r);
 /* Has it been stopped, or has it stopped itself to begin again at its place; and have its threads
@@ -96,7 +99,8 @@ bool runner_is_idle(struct runner *r);
 void runner_skipped(struct runner *r);
 /* So many matching events were loaded as history, and are not given. */
 void runner_passed_backfill(struct runner *r, uint32_t events);
-/* Says in the reports why it does not get on, or has lost events. */
+/* Says in the reports why it does not get on, or has lost events. A sentence about a fault of this
+ * node begins with "the leader", and does not count for the next one. */
 void runner_complain(struct runner *r, bool failing, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 

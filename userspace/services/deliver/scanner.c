@@ -69,7 +69,7 @@ struct scanner {
 
 static void put_off(struct reader *r, const char *what, int e)
 {
-    runner_complain(r->runner, true, "%s: %s", what,
+    runner_complain(r->runner, true, "the leader cannot go on, because %s: %s", what,
                     e == -EILSEQ || e == -EBADMSG ? "it is damaged on the leader's disk"
                     : e == -EAGAIN                ? "the leader is still making its indexes"
                                                   : tiers_strerror(e));

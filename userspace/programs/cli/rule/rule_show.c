@@ -123,9 +123,11 @@ static int show(void *arg, const sluice_v1_RuleListed *l)
     printf("name          %s\nstate         %s\n", r->name, rule_state_name(l));
     if (r->alarm.time_ns != 0)
         printf("recorded      %s: %s\n", cli_time(time, r->alarm.time_ns), r->alarm.summary);
-    if (r->place != 0)
+    if (r->place != 0 && r->enabled)
         printf("continues at  record %" PRIu64 ", %.0f s behind\n", place_index(r->place),
                rule_lag_s(r));
+    else if (r->place != 0) /* nobody measures its lag */
+        printf("continues at  record %" PRIu64 ", when it is enabled\n", place_index(r->place));
     printf("delivered     %" PRIu64 " events; %" PRIu64 " attempts have failed\n",
            r->counts.delivered, r->counts.failures);
     printf("failed        %" PRIu64 " events; %" PRIu64 " were compensated, %" PRIu64 " redriven\n",

@@ -52,14 +52,14 @@ json_t *rule_json(const sluice_v1_RuleListed *l)
     const sluice_v1_RuleState *r = &l->state;
     const sluice_v1_RuleCounts *c = &r->counts;
     char target[TARGET_ADDRESS_BYTES];
-    json_t *o =
-        JSON_MAKE(FIELDS(r, name, enabled), MEMBER("state", rule_state_name(l)),
-                  MEMBER("target", rule_target_text(l, target)),
-                  MEMBER("breaker", breakers[(unsigned)r->health.breaker % 3]),
-                  FIELDS(c, delivered), MEMBER("failedAttempts", c->failures),
-                  FIELDS(c, failed, compensated, redriven, skips, backfilled),
-                  MEMBER("deadLetters", l->letters), FIELDS(l, redriving),
-                  MEMBER("nextIndex", place_index(r->place)), MEMBER("lagSeconds", rule_lag_s(r)));
+    json_t *o = JSON_MAKE(FIELDS(r, name, enabled), MEMBER("state", rule_state_name(l)),
+                          MEMBER("target", rule_target_text(l, target)),
+                          MEMBER("breaker", breakers[(unsigned)r->health.breaker % 3]),
+                          FIELDS(c, delivered), MEMBER("failedAttempts", c->failures),
+                          FIELDS(c, failed, compensated, redriven, skips, backfilled),
+                          MEMBER("deadLetters", l->letters), FIELDS(l, redriving),
+                          MEMBER("nextIndex", place_index(r->place)),
+                          MEMBER("lagSeconds", JSON_OR_NULL(r->enabled, rule_lag_s(r))));
 
     return JSON_ADD(
         o,
