@@ -384,6 +384,7 @@ static void check_route(const struct expected_route *e, enum who who)
 {
     const struct http_serve_config config = { .authorize = authorize, .authorize_arg = &who };
     const unsigned refusal = who <= e->who ? 0 : who == ANYBODY ? 401 : 403;
+    const char *login = strcmp(e->path, "/whoami") == 0 ? "" : "login: http"; /* it has no token */
     struct http_answerer a = { .config = &config };
     char text[256], read[256];
     struct http_connection *c;
@@ -398,7 +399,7 @@ static void check_route(const struct expected_route *e, enum who who)
     if (c->status != (refusal ?: strncmp(e->path, "/iceberg", 8) == 0 ? 404 : 405))
         fail_msg("%s, role %d: status %u", e->path, who, c->status);
     snprintf(read, sizeof read, "read events: GET %s", e->path);
-    assert_string_equal(take_words(), refusal == 401    ? "login: http"
+    assert_string_equal(take_words(), refusal == 401    ? login
                                       : refusal == 403  ? e->refusal
                                       : e->reads_events ? read
                                                         : "");

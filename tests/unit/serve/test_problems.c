@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "serve/cluster/state.h"
 #include "serve/problem.h"
 #include "telemetry/timeline.h"
 
@@ -149,6 +150,34 @@ static void the_archive_and_the_table_are_late_or_fail(void **state)
     status_list_add_note(&items, sluice_v1_FaultKind_FAULT_OTHER, "no XDP");
     status_list_add_note(&items, sluice_v1_FaultKind_FAULT_PROOFS, "the hashes differ");
     assert_string_equal(of_node(), "proofs archive_failing table_failing gaps_open note");
+}
+
+static void other_members_tell_their_causes(void **state)
+{
+    sluice_v1_NodeStatus *n = &cluster.members[1].status;
+
+    n->archive_problem = n->tls_refused = true;
+    strcpy(n->needs.tls_problem, "a wrong key");
+    cluster_find_problems(&cluster, NOW_S, &to);
+    assert_non_null(strstr(list.problems[0].text, "status there says which")); /* as 0.9 answers */
+    assert_non_null(strstr(list.problems[1].text, "are not in use: a wrong key"));
+    assert_string_equal(found(), "node_archive tls_files");
+    strcpy(n->needs.archive_problem, "no such bucket");
+    cluster_find_problems(&cluster, NOW_S, &to);
+    assert_string_equal(list.problems[0].text, "node 2: its archive has a problem: no such bucket");
+    (void)found();
+}
+
+static void an_upgrade_is_finished_only_with_all_members(void **state)
+{
+    cluster.self.peer_version = 1 + (cluster.members[0].status.writes_version = 1);
+    cluster_find_problems(&cluster, NOW_S, &to);
+    assert_string_equal(list.problems[0].command, "sluice cluster upgrade finish");
+    assert_string_equal(found(), "upgrade_unfinished");
+    cluster.members[5].has_status = false;
+    cluster_find_problems(&cluster, NOW_S, &to);
+    assert_string_equal(list.problems[1].command, "sluice cluster upgrade");
+    assert_string_equal(found(), "node_down upgrade_unfinished");
 }
 
 static void feeds_of_collectors_are_watched(void **state)
@@ -303,6 +332,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(a_region_is_behind_or_down, two_healthy_regions),
+        cmocka_unit_test_setup(other_members_tell_their_causes, two_healthy_regions),
+        cmocka_unit_test_setup(an_upgrade_is_finished_only_with_all_members, two_healthy_regions),
         cmocka_unit_test_setup(degraded_receipts_are_critical, two_healthy_regions),
         cmocka_unit_test_setup(disks_and_certificates_warn_before_they_end, two_healthy_regions),
         cmocka_unit_test_setup(the_archive_and_the_table_are_late_or_fail, two_healthy_regions),

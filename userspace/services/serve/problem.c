@@ -8,6 +8,7 @@
 #include <stdarg.h>
 #include <string.h>
 
+#include "base/format_rest.h"
 #include "base/json/json_make.h"
 #include "base/utf8.h"
 
@@ -300,6 +301,16 @@ void problem_of_node(const struct problem_sink *to, enum problem_kind kind, uint
     va_start(args, format);
     say(to, kind, subject, format, args);
     va_end(args);
+}
+
+void problem_advise(const struct problem_sink *to, enum problem_kind kind, const char *format, ...)
+{
+    for (pb_size_t i = 0; i < to->list->problems_count; i++) {
+        sluice_v1_Problem *p = &to->list->problems[i];
+
+        if (strcmp(p->code, problem_code(kind)) == 0)
+            FORMAT_REST(p->command, sizeof p->command, format);
+    }
 }
 
 json_t *problems_json(const sluice_v1_ProblemList *list)

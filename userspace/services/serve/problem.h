@@ -22,6 +22,8 @@
         .timeout_ms = 500, .problems = true                                                        \
     }
 
+#define PROBLEM_PAUSED_TEXT "events are refused, as PAUSED, until sluice cluster resume"
+
 /* From the worst to the least. */
 enum problem_kind {
     PROBLEM_NODE_FAILED,
@@ -121,6 +123,10 @@ void problem_say(const struct problem_sink *to, enum problem_kind kind, const ch
 /* The same with a node as the subject. */
 void problem_of_node(const struct problem_sink *to, enum problem_kind kind, uint32_t node,
                      const char *format, ...) __attribute__((format(printf, 4, 5)));
+
+/* Gives the listed problems of this kind a command that suits the present state. */
+void problem_advise(const struct problem_sink *to, enum problem_kind kind, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
 
 /* PROBLEM_KINDS if there is no such code. */
 enum problem_kind problem_kind_of(const char *code);

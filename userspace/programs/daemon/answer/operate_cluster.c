@@ -100,7 +100,7 @@ void pipeline_refusal(struct pipeline *p, char *ret, size_t bytes)
     pthread_mutex_unlock(&p->policy_lock);
     ret[0] = '\0';
     if (paused)
-        snprintf(ret, bytes, "events are refused, as PAUSED, until sluice cluster resume");
+        snprintf(ret, bytes, PROBLEM_PAUSED_TEXT);
     else if (stop_ns > 0 && lost_ns > 0 && clock_monotonic_ns() >= lost_ns + stop_ns)
         snprintf(ret, bytes,
                  "events are refused, since the other region is out of reach for longer than "

@@ -1,6 +1,7 @@
 /*
  * pipeline_needs.c - finds a failing job or a pending restart, which the node then tells the other
- * members with its status. So the cluster has the same health at whichever node one asks.
+ * members with its status and the cause. So the cluster has the same health at whichever node one
+ * asks.
  *
  * Thread:  the job `timeline`, and those of requests, in turn (needs.lock).
  * Memory:  keeps a changed configuration. Files are parsed again only when they have changed, or
@@ -180,32 +181,72 @@ static bool is_program_replaced(void)
     return stat("/proc/self/exe", &st) == 0 && st.st_nlink == 0;
 }
 
-static void note_job(void *arg, const struct job_status *s)
-{
-    const char **failing = arg;
+#define PROBLEM_BYTES sizeof((sluice_v1_Needs *)0)->job_problem
 
-    if (*failing == NULL && s->state >= JOB_FAILS)
-        *failing = s->kind->name;
+static void put_problem(char ret[PROBLEM_BYTES], const char *text)
+{
+    snprintf(ret, PROBLEM_BYTES, "%.*s", (int)PROBLEM_BYTES - 1, text);
+    utf8_make_plain(ret);
+}
+
+/* Keeps the first job that it is given. */
+static void put_job(sluice_v1_Needs *now, const char *name, const char *problem)
+{
+    if (now->failing_job[0] != '\0')
+        return;
+    snprintf(now->failing_job, sizeof now->failing_job, "%s", name);
+    put_problem(now->job_problem, problem);
+}
+
+static void note_job(void *now, const struct job_status *s)
+{
+    if (s->state >= JOB_FAILS)
+        put_job(now, s->kind->name, s->state == JOB_STALLS ? "it makes no progress" : s->text);
 }
 
 /* The table, the tree and the checkpoints may have problems although their steps succeed. */
-static const char *find_failing_job(struct pipeline *p)
+static void find_failing_job(struct pipeline *p, sluice_v1_Needs *now)
 {
     sluice_v1_SignedStatus checkpoints = { 0 };
     sluice_v1_TableStatus table = { 0 };
-    const char *failing = NULL;
 
-    jobs_each(note_job, &failing);
-    if (failing != NULL)
-        return failing;
+    jobs_each(note_job, now);
+    if (now->failing_job[0] != '\0')
+        return;
     if (p->table != NULL)
         table_status(p->table, &table);
     if (table.problem[0] != '\0' && !table_is_stopped(p->table)) /* each node lists that */
-        return "table";
+        put_job(now, "table", table.problem);
     if (p->tree != NULL && tree_unproved(p->tree) != 0)
-        return "tree";
+        put_job(now, "tree", "it lacks the hashes in front of its log, so some proofs fail");
     (void)signer_status(p->signer, &checkpoints);
-    return checkpoints.problem[0] != '\0' ? "signer" : "";
+    if (checkpoints.problem[0] != '\0')
+        put_job(now, "signer", checkpoints.problem);
+}
+
+/* The cluster thread tells that there are these faults, but does not know why. */
+static void find_causes(struct pipeline *p, sluice_v1_Needs *now)
+{
+    sluice_v1_ArchiveStatus archive = { 0 };
+    char tls[TLS_ERROR_BYTES] = "";
+
+    if (p->archiver != NULL)
+        archiver_status(p->archiver, 0, &archive);
+    if (p->tls != NULL)
+        tls_context_problem(p->tls, tls);
+    put_problem(now->archive_problem, archive.problem);
+    put_problem(now->tls_problem, tls);
+}
+
+/* The consoles link to each other by it. */
+static void put_http_url(const struct config_http *http, sluice_v1_Needs *now)
+{
+    char text[CONFIG_ENDPOINT_BYTES];
+
+    if (http->listen.port == 0 || http->readers_max == 0)
+        return;
+    config_endpoint_text(&http->listen, text);
+    snprintf(now->http_url, sizeof now->http_url, "http%s://%.63s", http->tls ? "s" : "", text);
 }
 
 /* The status has room for only the beginning of the reason, so the log gets all of it, once. */
@@ -233,7 +274,9 @@ void needs_look(struct pipeline *p)
         snprintf(now.restart, sizeof now.restart, "%s",
                  n->change[0] == '\0' && is_program_replaced() ? "its program was replaced"
                                                                : n->change);
-    snprintf(now.failing_job, sizeof now.failing_job, "%s", find_failing_job(p));
+    find_failing_job(p, &now);
+    find_causes(p, &now);
+    put_http_url(&p->config->http, &now);
     /* A new program may accept a configuration that this one refuses. */
     now.cannot_start |= n->is_refused && !is_program_replaced();
     if (memcmp(&now, &n->told, sizeof now) != 0)

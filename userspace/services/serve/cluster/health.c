@@ -373,6 +373,9 @@ static void judge_upgrade(const sluice_v1_ClusterStatusResponse *s, const struct
                     "the upgrade to %s is not finished: once all nodes run it well, "
                     "run sluice cluster upgrade finish",
                     s->self.version);
+    if (leader == NULL || problems_have(to->list, PROBLEM_VERSIONS) ||
+        problems_have(to->list, PROBLEM_NODE_DOWN)) /* `finish` would be refused */
+        problem_advise(to, PROBLEM_UPGRADE, "sluice cluster upgrade");
 }
 
 bool cluster_member_waits(char ret[CLUSTER_WAITS_BYTES], const sluice_v1_ClusterStatusResponse *s)
@@ -390,19 +393,29 @@ bool cluster_member_waits(char ret[CLUSTER_WAITS_BYTES], const sluice_v1_Cluster
     return true;
 }
 
+static const char *cause_or(const char *cause, const char *advice)
+{
+    return cause[0] != '\0' ? cause : advice;
+}
+
 /* Lists the faults that only the member itself can find. */
 static void judge_needs(const sluice_v1_NodeStatus *n, const struct problem_sink *to)
 {
+    const sluice_v1_Needs *needs = &n->needs;
+
+    if (n->tls_refused)
+        problem_of_node(to, PROBLEM_TLS_FILES, n->node,
+                        "node %" PRIu32 ": its new files for TLS are not in use: %s", n->node,
+                        cause_or(needs->tls_problem, "sluice status there says why"));
     if (n->archive_problem)
         problem_of_node(to, PROBLEM_NODE_ARCHIVE, n->node,
-                        "node %" PRIu32
-                        ": its archive has a problem; sluice archive status there says which",
-                        n->node);
-    else if (n->needs.failing_job[0] != '\0')
+                        "node %" PRIu32 ": its archive has a problem: %s", n->node,
+                        cause_or(needs->archive_problem, "sluice archive status there says which"));
+    else if (needs->failing_job[0] != '\0')
         problem_of_node(to, PROBLEM_NODE_JOB, n->node,
-                        "node %" PRIu32
-                        ": its job %s has a problem; sluice status there says which",
-                        n->node, n->needs.failing_job);
+                        "node %" PRIu32 ": its job %s has a problem: %s", n->node,
+                        needs->failing_job,
+                        cause_or(needs->job_problem, "sluice status there says which"));
     cluster_judge_restart(n, to);
 }
 
@@ -444,12 +457,6 @@ void cluster_find_problems(const sluice_v1_ClusterStatusResponse *s, int64_t now
                             "node %" PRIu32 " has set aside %" PRIu64 " events after a failover, "
                             "which the log may lack: `sluice cluster reconcile` offers them again",
                             m->member.node, m->status.events_set_aside);
-        if (m->status.tls_refused)
-            problem_of_node(to, PROBLEM_TLS_FILES, m->member.node,
-                            "node %" PRIu32
-                            ": its new files for TLS are not in use; sluice status there says "
-                            "why",
-                            m->member.node);
         judge_needs(&m->status, to);
         judge_clock(s, &m->status, to);
         judge_digests(s, &m->status, to);

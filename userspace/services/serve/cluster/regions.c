@@ -99,8 +99,13 @@ void cluster_judge_regions(const sluice_v1_ClusterStatusResponse *s, const struc
                     all[0].answer >= all[1].answer ? 1 : 2);
     }
     for (unsigned i = 0; i < CLUSTER_REGIONS; i++) {
-        const struct cluster_region *r = &all[i];
+        const struct cluster_region *r = &all[i], *other = &all[1 - i];
 
+        /* Only a node of the standby region can begin a failover. */
+        if (s->self.region == i + 1 && r->voters == 0 && r->answer > r->members / 2 &&
+            other->answer <= other->members / 2)
+            problem_advise(to, PROBLEM_NO_LEADER, "sluice cluster failover --to %u --dry-run",
+                           i + 1);
         if (r->members == 0 || r->voters > 0 || r->answer > r->members / 2)
             continue;
         problem_say(to, PROBLEM_REGION_DOWN, "",

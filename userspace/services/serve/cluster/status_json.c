@@ -42,7 +42,8 @@ static json_t *member_json(const sluice_v1_ClusterMember *m, const sluice_v1_Nod
                     MEMBER("certificateUntil", n->certificate_until_s),
                     MEMBER("certificateEndsWith", n->cas.ending), MEMBER("release", n->version),
                     MEMBER("digest", hex_put(digest, n->digest, sizeof n->digest)),
-                    FIELDS(n, change));
+                    FIELDS(n, change),
+                    MEMBER_IF(n->needs.http_url[0] != '\0', "httpUrl", n->needs.http_url));
 }
 
 /* NULL if the node has made no list. */

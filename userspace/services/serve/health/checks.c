@@ -261,6 +261,8 @@ void problems_check_node(const struct problem_sink *to, const sluice_v1_StatusRe
         (cluster->members_count == 0 ||
          (s->behind_ms > 0 && !problems_reach(to->list, sluice_v1_Problem_Severity_CRITICAL))))
         problem_say(to, PROBLEM_REFUSING, "", "%s", s->refuses);
+    if (strcmp(cluster->refuses, PROBLEM_PAUSED_TEXT) == 0 && cluster_leader(cluster) != NULL)
+        problem_advise(to, PROBLEM_REFUSING, "sluice cluster resume");
     drop_own(to->list, "node_archive", s->node);
     drop_own(to->list, "node_job", s->node);
     check_lags(to, cluster);

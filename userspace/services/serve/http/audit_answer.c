@@ -186,6 +186,13 @@ bool http_role_check(struct http_connection *c, const struct admin_row *row)
     return false;
 }
 
+/* A client that shows no credentials and asks who it is only wants to know whether it needs any. */
+static bool is_login(const struct http_connection *c)
+{
+    return !http_text_is(c->request.path, "/whoami") || c->access.name[0] != '\0' ||
+           http_header(&c->request, HEADER_AUTHORIZATION).at != NULL;
+}
+
 /* Only known parameters are kept, because a client may put its token into another one. */
 void http_audit_request(const struct http_connection *c, const struct admin_row *row)
 {
@@ -197,7 +204,7 @@ void http_audit_request(const struct http_connection *c, const struct admin_row 
     char what[256];
     size_t n;
 
-    if (c->access.status != 0)
+    if (c->access.status != 0 && is_login(c))
         audit_login(c->access.name, &c->access.ip, "http", c->access.error);
     if (c->access.status != 0 || !audit_records_reads() || row->reads == NULL)
         return;

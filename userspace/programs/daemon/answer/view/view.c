@@ -62,6 +62,21 @@ static int view_subscriptions(struct view_asked *v)
     return e;
 }
 
+/* Only the leader keeps the table's figures. Others read the bucket, as for the command. */
+static json_t *table_json(struct view_asked *v, sluice_v1_TableStatus *known)
+{
+    const sluice_v1_TableRequest request = { .kind = sluice_v1_TableRequest_Kind_STATUS };
+    const struct admin_asker asker = { .name = "" };
+    char why[ADMIN_ERROR_BYTES];
+
+    if (known->is_loaded)
+        return table_status_json(known);
+    if (pipeline_table(v->p, &request, &asker, &v->answer.table, why) == 0)
+        return table_status_json(&v->answer.table.status);
+    snprintf(known->problem, sizeof known->problem, "%.*s", (int)sizeof known->problem - 1, why);
+    return table_status_json(known);
+}
+
 static int view_archive(struct view_asked *v)
 {
     sluice_v1_StatusResponse *s = calloc(1, sizeof *s);
@@ -73,7 +88,7 @@ static int view_archive(struct view_asked *v)
     pipeline_admin_source(v->p, v->p->committed, &source);
     source.status(v->p, s, NULL);
     e = put(v, json_pack("{s:o, s:o}", "archive", archive_status_json(&s->archive), "table",
-                         s->has_table ? table_status_json(&s->table) : json_null()));
+                         s->has_table ? table_json(v, &s->table) : json_null()));
     free(s);
     return e;
 }
