@@ -326,7 +326,7 @@ check-netns: ## three, four and six daemons in network namespaces, with every fa
 	@deploy/deps.sh test
 	@tests/run.sh netns
 
-test-web: ## install a browser and tools from npm; lint the web page, check its types, and test it
+test-web: ## install a browser, tools from npm, and MinIO (needs micromamba); lint the web page, check its types, and test it
 	@deploy/deps.sh web
 	@$(MAKE) -s -j$$(nproc) BUILD=release all
 	@cd tests/web && npm ci --silent --no-audit --no-fund

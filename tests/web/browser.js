@@ -1,7 +1,7 @@
 // browser.js - runs a file's tests in their order, on one page of Chromium, and has the steps that they share.
 //
 // An argument selects tests by a regular expression. A test may need the node of an earlier one.
-// SCREENSHOTS=DIR saves each state, wide and narrow, light and dark. CHROMIUM names another browser.
+// SCREENSHOTS=DIR saves each state at four widths, light and dark. CHROMIUM names another browser.
 'use strict'
 
 const assert = require('node:assert')
@@ -35,14 +35,20 @@ async function open(view, query = {}) {
   await page.locator('[aria-busy]').first().waitFor({ state: 'detached' })
 }
 
-// In this state nothing reaches over the screen's edge or out of its card, and no text has become an element.
+// At this width nothing reaches over the screen's edge or out of its card, and a header that stays in sight has one line.
+async function fitsAt(width, state) {
+  await page.setViewportSize({ width, height: 800 })
+  await page.waitForFunction(() => [...document.querySelectorAll('.plot:not([hidden]) .u-wrap')].every(plot => plot.clientWidth === plot.closest('.plot').clientWidth))
+  assert.deepEqual(await page.evaluate(() => [document.documentElement, ...document.querySelectorAll('header, .card, .card > div:has(> table), .problem, td')]
+    .filter(part => part.scrollWidth > part.clientWidth + 1 || (getComputedStyle(part).position === 'sticky' && part.offsetHeight > 50))
+    .map(part => part.textContent.slice(0, 80))), [], `what is cut off in "${state}", at ${width} px`)
+}
+
+// This state fits, and no text has become an element. The navigation moves aside at 861 px, and tables get their columns at 1,155.
 async function fits(state) {
   assert.equal(await page.locator('img').count(), 0)
-  for (const [name, width] of [['narrow', 360], ['wide', 1400]]) {
-    await page.setViewportSize({ width, height: 800 })
-    await page.waitForFunction(() => [...document.querySelectorAll('.plot:not([hidden]) .u-wrap')].every(plot => plot.clientWidth === plot.closest('.plot').clientWidth))
-    assert.deepEqual(await page.evaluate(() => [document.documentElement, ...document.querySelectorAll('.card, .problem, td')]
-      .filter(part => part.scrollWidth > part.clientWidth + 1).map(part => part.textContent.slice(0, 80))), [], `what is cut off in "${state}", ${name}`)
+  for (const [name, width] of [['narrow', 320], ['medium', 861], ['tight', 1155], ['wide', 1400]]) {
+    await fitsAt(width, state)
     for (const colorScheme of process.env.SCREENSHOTS ? ['dark', 'light'] : []) {
       await page.emulateMedia({ colorScheme })
       await page.evaluate(() => new Promise(requestAnimationFrame))
@@ -78,4 +84,4 @@ async function main(tests, takePage) {
 
 const run = (tests, takePage) => main(tests, takePage).then(() => 0, error => { console.error(error); return 1 }).then(process.exit)
 
-module.exports = { field, fits, open, press, problem, row, run, sees, signIn, texts, trade }
+module.exports = { field, fits, fitsAt, open, press, problem, row, run, sees, signIn, texts, trade }

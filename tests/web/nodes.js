@@ -83,14 +83,18 @@ class Node {
     await ended
   }
 
+  // Writes a file that only its owner may read, and returns its path.
+  secret(name, text) {
+    fs.writeFileSync(path.join(this.home, name), text, { mode: 0o600 })
+    return path.join(this.home, name)
+  }
+
   get env() {
     return { ...process.env, SLUICE_SOCKET: path.join(this.home, 'data', 'admin.sock') }
   }
 
   launch(...words) {
-    const child = spawn(path.join(bin, 'sluice'), words, { env: this.env, stdio: 'ignore' })
-    all.push({ process: child })
-    return child
+    return keep(path.join(bin, 'sluice'), words, this.env)
   }
 
   // Returns the exit code and the output of `sluice`.
@@ -115,4 +119,25 @@ class Node {
   }
 }
 
-module.exports = { Node, WAIT_MS, freePort, until }
+// Three nodes of one region, or six of two, whose cluster is healthy. `more` is as for Node.make().
+async function cluster(name, count, more) {
+  const nodes = []
+  for (let number = 1; number <= count; number++) nodes.push(await Node.make(name + number, more, number))
+  await nodes[0].cli('cluster', 'init', ...nodes.map(n => `${n.number}=${n.peer}`))
+  await until('the cluster is healthy', async () => (await nodes[0].attempt('cluster', 'status')).code === 0)
+  return nodes
+}
+
+async function leaderFirst(nodes) {
+  const { leader } = await (await fetch(nodes[0].url + '/cluster')).json()
+  return nodes.toSorted((a, b) => (b.number === leader) - (a.number === leader))
+}
+
+// Runs a program until the tests end.
+function keep(program, words, env) {
+  const child = spawn(program, words, { env, stdio: 'ignore' })
+  all.push({ process: child })
+  return child
+}
+
+module.exports = { Node, WAIT_MS, cluster, freePort, keep, leaderFirst, until }

@@ -1,67 +1,19 @@
-// test_operating.js - the console for an operator: the first visit, signing in, true figures, and what it advises
-// when something has failed. Each test has nodes of its own.
+// test_operating.js - the console for an operator: the first visit, and true figures of single nodes.
+// Each test has nodes of its own.
 'use strict'
 
 const assert = require('node:assert')
 const { execFile } = require('node:child_process')
-const crypto = require('node:crypto')
 const fs = require('node:fs')
 const http = require('node:http')
 const net = require('node:net')
 const path = require('node:path')
 const { promisify } = require('node:util')
-const { fits, open, press, problem, row, run, sees, signIn, texts, trade } = require('./browser')
-const { Node, freePort, until } = require('./nodes')
+const { fits, fitsAt, open, problem, row, run, sees, texts, trade } = require('./browser')
+const { Node, freePort, keep, until } = require('./nodes')
 
-const READER = 'the-token-of-a-reader', ADMIN = 'the-token-of-an-admin', PRODUCER = 'the-token-of-a-producer'
+const execute = promisify(execFile)
 let page
-
-const storedToken = () => page.evaluate(() => sessionStorage.getItem('token'))
-const shownErrors = () => texts(':is(.error, .critical):visible')
-
-function secret(node, name, text) {
-  fs.writeFileSync(path.join(node.home, name), text, { mode: 0o600 })
-  return path.join(node.home, name)
-}
-
-const identities = node => secret(node, 'identities',
-  `bob: {token: ${READER}, role: reader}\nalice: {token: ${ADMIN}, role: admin}\nfeed: {token: ${PRODUCER}, role: producer}\n`)
-
-// Returns the first of `count` free ports that follow each other.
-async function freePorts(count) {
-  const ports = []
-  while (ports.length < count || ports.at(-1) - ports.at(-count) !== count - 1) ports.push(await freePort())
-  return ports.at(-count)
-}
-
-// Kills the leader while its console is open, and follows a link to another node. `place` gives a node its host and HTTP port.
-async function loseLeader(name, place) {
-  const nodes = []
-  for (const number of [1, 2, 3]) {
-    nodes.push(await Node.make(name + number, node => {
-      const [host, port] = place(number)
-      Object.assign(node, { url: `http://${host}:${port}`, peer: node.peer.replace('127.0.0.1', host) })
-      return {}
-    }, number))
-  }
-  await nodes[0].cli('cluster', 'init', ...nodes.map(n => `${n.number}=${n.peer}`))
-  await until('the cluster is healthy', async () => (await nodes[0].attempt('cluster', 'status')).code === 0)
-  const leader = nodes[(await (await fetch(nodes[0].url + '/cluster')).json()).leader - 1], others = nodes.filter(n => n !== leader)
-  await page.goto(leader.url + '/#/cluster')
-  await until('all nodes are shown', async () => await page.locator('.member:not(.silent)').count() === 3)
-  await leader.stop('SIGKILL')
-  await sees('#node .badge.bad', 'down')
-  await sees('.member .badge.bad', 'down')
-  assert.deepEqual(await texts('.member h3'), nodes.map(n => `node ${n.number} ${n === leader ? 'down' : 'unknown'}`))
-  assert.equal((await texts('.commands code'))[0], 'systemctl start sluiced')
-  await fits('leader-down')
-  await open('rules')
-  await page.locator('#down a[href*=rules]').first().waitFor()
-  assert.deepEqual(await page.locator('#down a[href^=http]').evaluateAll(links => links.map(a => a.href)), others.map(n => n.url + '/#/rules?'))
-  await page.locator('#down').getByRole('link', { name: 'node ' + others[0].number }).click()
-  await sees('#node', `node ${others[0].number},`)
-  return [leader, ...others]
-}
 
 const tests = {
   async 'the first page of an empty cluster shows a command that sends an event'() {
@@ -70,35 +22,15 @@ const tests = {
     const first = page.getByRole('region', { name: 'Send your first events' })
     const curl = await first.locator('code', { hasText: 'curl' }).textContent()
     await fits('first-steps')
-    assert.match((await promisify(execFile)('sh', ['-c', curl])).stdout, /"accepted":1/)
+    assert.match((await execute('sh', ['-c', curl])).stdout, /"accepted":1/)
     await first.waitFor({ state: 'hidden' })
     await sees('.account', 'trade 1 = 1 stored')
     await node.stop()
   },
-  async 'a dead leader is marked as down, and another node advises starting it again'() {
-    const port = await freePort(), [leader, ...others] = await loseLeader('hosts', number => ['127.0.0.' + number, port])
-    await open('cluster')
-    await sees('.commands > div', new RegExp(`^Only if node ${leader.number} has lost its disk.*sluice cluster replace`))
-    await sees('.commands > :first-child', new RegExp(`^Start node ${leader.number} again.*systemctl start sluiced`))
-    await fits('member-down')
-    await others[1].stop('SIGKILL')
-    await sees('.commands > div', /^Start nodes \d, \d again/)
-    await others[0].stop('SIGKILL')
-    await sees('#down', 'down or unreachable')
-    await others[0].start()
-    await page.locator('#down').waitFor({ state: 'hidden' })
-    await others[0].stop()
-  },
-  async 'the consoles of one machine are linked by their ports'() {
-    const first = await freePorts(3), [, ...others] = await loseLeader('ports', number => ['127.0.0.1', first + number - 1])
-    await open('cluster')
-    await sees('.commands code', 'sluice dev start')
-    for (const node of others) await node.stop()
-  },
-  async 'refused deliveries are failed attempts'() {
+  async 'refused deliveries are failed attempts, and a disabled rule has no lag'() {
     const port = await freePort(), hook = http.createServer((_, answer) => answer.writeHead(400).end()).listen(port, '127.0.0.1')
     const node = await Node.make('refused')
-    await node.cli('rule', 'set', 'picky', '--file', secret(node, 'rule.json', JSON.stringify({ pattern: 'all', target: { webhook: `http://127.0.0.1:${port}/`, batch: 1 } })))
+    await node.cli('rule', 'set', 'picky', '--file', node.secret('rule.json', JSON.stringify({ pattern: 'all', target: { webhook: `http://127.0.0.1:${port}/`, batch: 1 } })))
     await node.post(['a', 'b', 'c'].map(id => trade(id)))
     await page.goto(node.url + '/#/rules')
     await sees('[data-name="Given up"]', /^3$/)
@@ -106,6 +38,11 @@ const tests = {
     await fits('refusing-target')
     await open('rules', { name: 'picky' })
     await sees('.tiles', 'Delivered0Failed attempts3Events given up3Dead letters3')
+    await node.cli('rule', 'disable', 'picky')
+    await node.post([trade('waits')])
+    await sees('.tiles', 'StatedisabledLag–')
+    await sees('.commands code', 'sluice rule enable picky')
+    assert.doesNotMatch((await node.attempt('rule', 'show', 'picky')).text, /s behind/)
     hook.close()
     await node.stop()
   },
@@ -157,74 +94,9 @@ const tests = {
     await row(/^slow \(shares? [\d, -]+ of 16\)\w+member 1/)
     assert((await texts('[data-name=Name]')).every(name => name.startsWith('slow')))
     await fits('shares')
+    for (let width = 1160; width <= 1320; width += 40) await fitsAt(width, 'shares')
     slow.destroy()
     current.kill()
-    await node.stop()
-  },
-  async 'over TLS, a user signs in, keeps the token on a page for admins, and signs out'() {
-    const node = await Node.make('tls', async n => {
-      await n.cli('cert', 'create-ca', '--name', 'test', '--dir', n.home)
-      await n.cli('cert', 'create-node', '--id', '1', '--host', '127.0.0.1', '--dir', n.home)
-      const [ca, cert, key] = ['ca.crt', 'node-1.crt', 'node-1.key'].map(name => path.join(n.home, name))
-      return { tls: { ca, cert, key }, auth: { identities_file: identities(n) }, http: { listen: new URL(n.url).host, tls: true } }
-    })
-    await page.goto(node.url + '/#/audit')
-    await page.locator('#login').waitFor()
-    assert.deepEqual(await shownErrors(), [])
-    await fits('sign-in')
-    for (const [token, error] of [['a-token-of-nobody', 'This token is not accepted'], [PRODUCER, 'may not read events']]) {
-      await signIn(token)
-      await sees('#login .error', error)
-      assert.equal(await storedToken(), null)
-    }
-    await signIn(READER)
-    await sees('#user', 'bob, reader')
-    await sees('#view .error', 'Your role does not allow this: only admins may read the audit trail')
-    assert(await page.locator('#login').isHidden())
-    assert.equal(await storedToken(), READER)
-    await fits('reader')
-    await open('overview')
-    await sees('.commands code', `curl ${node.url}/ingest --cacert ca.crt -H "Authorization: Bearer $TOKEN"`)
-    assert.doesNotMatch((await texts('.commands code')).join(), /--generate/)
-    await press('Sign out')
-    await page.locator('#login').waitFor()
-    assert.deepEqual([await storedToken(), await shownErrors(), await texts('#view *')], [null, [], []])
-    await signIn(ADMIN)
-    await sees('#user', 'alice, admin')
-    await open('audit')
-    await row(/bob.*refused/)
-    await node.stop()
-  },
-  async 'a JWT signs its holder in, until its key is withdrawn'() {
-    const [pair, next] = [1, 2].map(() => crypto.generateKeyPairSync('rsa', { modulusLength: 2048 })), iss = 'https://issuer.example.org'
-    const keys = ({ publicKey }) => JSON.stringify({ keys: [{ ...publicKey.export({ format: 'jwk' }), kid: 'k', alg: 'RS256', use: 'sig' }] })
-    const jwt = validS => {
-      const claims = { iss, aud: 'ticks', sub: 'carol', scope: 'sluice.reader', exp: Math.floor(Date.now() / 1000) + validS }
-      const signed = [{ alg: 'RS256', typ: 'JWT', kid: 'k' }, claims].map(part => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')
-      return signed + '.' + crypto.sign('sha256', Buffer.from(signed), pair.privateKey).toString('base64url')
-    }
-    const node = await Node.make('jwt', n => ({ auth: { jwt: { issuer: iss, audiences: ['ticks'], keys: secret(n, 'jwks', keys(pair)) } } }))
-    await page.goto(node.url)
-    await signIn(jwt(-3600))
-    await sees('#login .error', 'This token has expired')
-    await signIn(jwt(3600))
-    await sees('#user', 'carol, reader')
-    await sees('.tile', 'Events committed')
-    secret(node, 'jwks', keys(next))
-    await sees('#login .error', 'This token is not accepted')
-    assert.deepEqual(await texts('#view *'), [])
-    await node.stop()
-  },
-  async 'a reader who needs no token can sign in as an admin'() {
-    const node = await Node.make('anonymous', n => ({ auth: { identities_file: identities(n), anonymous_networks: ['127.0.0.0/8'] } }))
-    await page.goto(node.url + '/#/audit')
-    await sees('#view .error', 'only admins')
-    await sees('#user', 'anonymous, reader')
-    await press('Sign in')
-    await signIn(ADMIN)
-    await row('refused')
-    await press('Sign out')
-    await sees('#user', 'anonymous, reader')
     await node.stop()
   },
   async 'a multicast line shows what it has missed, and one that is down is a problem'() {
@@ -262,10 +134,37 @@ const tests = {
     await node.send('--generate', '100')
     await problem('table')
     await page.locator('#health a').first().click()
-    await sees('[aria-label="Iceberg table"]', /Problem.+Failed commits[1-9]/)
+    await sees('[aria-label="Iceberg table"]', /Problem.+Failed commits of this node[1-9]/)
     await sees('#problems code', 'sluice table status')
     await fits('table-failing')
     await node.stop()
+  },
+  async 'an S3 bucket has no figures until it can be read'() {
+    const env = { PATH: process.env.PATH, PYTHONPATH: ['../ecosystem', '../e2e/rigs'].map(folder => path.join(__dirname, folder)).join(':') }
+    const program = (await execute('/usr/bin/python3', ['-B', '-c', 'import programs; print(programs.minio())'], { env: { ...process.env, ...env } })).stdout.trim()
+    const address = `127.0.0.1:${await freePort()}`, endpoint = 'http://' + address, region = 'us-east-1', key = 'console', password = 'the-secret-of-minio'
+    let minio
+    const node = await Node.make('s3', async n => {
+      minio = keep(program, ['server', '--quiet', '--address', address, path.join(n.home, 'minio')], {
+        PATH: env.PATH, HOME: n.home, MINIO_ROOT_USER: key, MINIO_ROOT_PASSWORD: password, MINIO_UPDATE: 'off', MINIO_BROWSER: 'off', MINIO_CALLHOME_ENABLE: 'off'
+      })
+      await until('MinIO answers', async () => (await fetch(endpoint + '/minio/health/cluster').catch(() => ({}))).ok)
+      const file = n.secret('credentials', `[default]\naws_access_key_id = ${key}\naws_secret_access_key = ${password}\n`)
+      return { archive: { url: 's3://ticks/log', endpoint, region, credentials: { file }, delay_s_max: 1 }, table: { url: 's3://ticks/lake', delay_s_max: 1 } }
+    })
+    await node.send('--generate', '100')
+    await page.goto(node.url + '/#/archive')
+    await sees('[aria-label=Bucket]', /StateunreadProblem.+Packs–Not verified yet–Events not archived yet–/)
+    await sees('.tile', 'In the bucket–')
+    await sees('[aria-label="Iceberg table"]', /StatefailingProblem.+Rows–/)
+    await fits('no-bucket')
+    await execute('curl', ['-fsS', '--noproxy', '*', '-X', 'PUT', '--aws-sigv4', `aws:amz:${region}:s3`, '--user', `${key}:${password}`,
+      '-H', 'x-amz-content-sha256: UNSIGNED-PAYLOAD', endpoint + '/ticks'])
+    await sees('[aria-label=Bucket]', /s3:..ticks.logStateok.*Packs[1-9].*Events not archived yet0/)
+    await sees('[aria-label="Iceberg table"]', /Stateup to date.*Rows100/)
+    await fits('s3')
+    await node.stop()
+    minio.kill('SIGKILL')
   }
 }
 

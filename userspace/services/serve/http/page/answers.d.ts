@@ -20,7 +20,7 @@ interface Bar { time: string, open?: Decimal | null, high?: Decimal | null, low?
 interface Problem { severity: string, text: string, view: string, subject?: string, command?: string }
 interface Identity { name: string, role: string }
 interface Member {
-  node: number, region: number, role: string, address: string, voter: boolean, silent?: string
+  node: number, region: number, role: string, address: string, voter: boolean, silent?: string, change?: string, httpUrl?: string
   lastIndex: number, lagEntries?: number, lagSeconds: number, diskFreeBytes: number
   release: string, zone: string, certificateUntil: number, certificateEndsWith: string
 }
@@ -28,7 +28,7 @@ interface Region { region: number, active: boolean, members: number, answer: num
 interface Cluster { node: number, role: string, problems: string[], leader: number, members: Member[], regions: Region[] }
 interface Rule {
   name: string, enabled: boolean, state: string, target: string, delivered: number, failedAttempts: number, failed: number
-  deadLetters: number, redriven: number, lagSeconds?: number, error?: string, errorTime?: string, resumesTime?: string
+  deadLetters: number, redriven: number, lagSeconds: number | null, error?: string, errorTime?: string, resumesTime?: string
   executions?: { started: number, succeeded: number, failed: number, caught: number, meanSeconds: number }
   alarm?: { state: string, summary: string, time?: string }
   pattern?: object | null, condition?: object | null, flow?: object | null
@@ -61,15 +61,16 @@ interface Why { found: boolean, verdict: string, summary: string, ingestionId: s
 interface Archive {
   segmentBytes: number, packBytes: number, cacheBytes: number, encrypts: boolean, daysUntilFull: number | null
   bucket: null | {
-    url: string, problem: string, note: string, bytes: number, packs: number, unverifiedPacks: number, failures: number
-    eventsAtRisk?: number, newestTime?: string
+    url: string, problem: string, note: string, listed: boolean, bytes: number, packs: number, unverifiedPacks: number, failures: number
+    eventsAtRisk?: number, lostEvents?: number, newestTime?: string
   }
 }
 interface Table {
-  location: string, problem: string, rebuilding: boolean, commits: number, failures: number
-  rows?: number, files?: number, bytes?: number, snapshots?: number, behindEntries?: number, committedTime?: string
+  location: string, problem: string, rebuilding: boolean, writer: number, failures: number
+  rounding?: string, outdated?: string, oldVersions?: string, version?: number, rows?: number, files?: number, bytes?: number, snapshots?: number, behindEntries?: number, committedTime?: string
 }
 interface Settings {
+  note?: string
   settings: { key: string, value: string, default: boolean }[]
   changes: { timeMs: number, key: string, value: string, by: string }[]
 }

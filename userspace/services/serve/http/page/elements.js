@@ -1,4 +1,5 @@
 // elements.js - the parts that all views are made of. Every text becomes a text node, so none is taken for markup.
+import { sentence } from './format.js'
 
 /** @typedef {Record<string, string | number | boolean | undefined>} Attributes */
 
@@ -55,6 +56,9 @@ export const why = id => make('a', { href: url('#/why', { id }), class: 'mono wh
 /** @param {Child[]} children */
 export const note = (...children) => make('p', { class: 'note' }, ...children)
 
+/** What the node says about its answer, such as that it may be behind. @param {string | undefined} text */
+export const caution = text => text && note(make('span', { class: 'warn' }, sentence(text) + '.'))
+
 export const loading = () => make('p', { class: 'empty', 'aria-busy': 'true' }, 'Loading …')
 
 /** @param {Child} text */
@@ -74,7 +78,7 @@ export function button(text, action) {
 }
 
 const TONES = Object.entries({
-  good: /^(ok|stored|succeeded|delivered|redriven|leader|receiving|connected|live)$/,
+  good: /^(ok|stored|succeeded|delivered|redriven|leader|receiving|connected|live|up to date)$/,
   bad: /^(critical|fail|breaker|not saving|alarm|dead letter|refused|silent|down|cut|disconnected|unheard|stuck)/,
   warn: /^(warning|wait|running|paused|redriving|started|unread|behind)/
 })
@@ -88,8 +92,8 @@ export const command = text => make('div', { class: 'command' },
   make('code', {}, ...text.split(' ').flatMap(word => [' ', make('span', {}, word)]).slice(1)),
   make('button', { type: 'button', 'aria-label': 'Copy: ' + text }, 'Copy'))
 
-/** @param {[string, string][]} list each with its purpose first */
-export const commands = list => make('div', { class: 'commands' }, ...list.map(([purpose, text]) => make('div', {}, note(purpose), command(text))))
+/** @param {([string, string] | false)[]} list each with its purpose first */
+export const commands = list => make('div', { class: 'commands' }, ...list.map(row => row && make('div', {}, note(row[0]), command(row[1]))))
 
 /** @param {([string, Child] | false)[]} list each with its name first */
 export const tiles = list => make('div', { class: 'tiles' },

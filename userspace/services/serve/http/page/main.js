@@ -3,7 +3,7 @@ import { address, chooseZone } from './address.js'
 import { badge, command, link, loading, make, show, url } from './elements.js'
 import { sentence, zone } from './format.js'
 import { record } from './metrics.js'
-import { Refusal, ask, isForbidden, isSilence, reason, repeat } from './requests.js'
+import { Refusal, ask, isSilence, reason, repeat } from './requests.js'
 import { View } from './view.js'
 import { alarms } from './views/alarms.js'
 import { archive } from './views/archive.js'
@@ -21,6 +21,8 @@ import { settings } from './views/settings.js'
 import { subscriptions } from './views/subscriptions.js'
 import { symbols } from './views/symbols.js'
 import { story } from './views/why.js'
+
+const TOKEN_LENGTH_MAX = 8192 // as JWT_BYTES_MAX
 
 /** @type {{ name: string, title: string, open: (view: View) => void, group?: string, below?: string, subject?: string, hasRange?: boolean }[]} */
 const VIEWS = [
@@ -57,6 +59,7 @@ let query = {}
 let range = {}
 let leaving = new AbortController()
 let session = new AbortController() // it ends when the node refuses the user
+let isAdmitted = false // the node has accepted the user of this session
 /** @type {string | undefined} */
 let clusterZone
 
@@ -90,7 +93,7 @@ async function checkHealth(signal) {
   if (unready && problems[0]?.severity !== 'critical')
     problems.unshift({ severity: 'critical', text: 'This node takes no events: ' + unready, view: 'cluster', command: 'sluice cluster status' })
   const [worst, ...others] = problems.filter(p => p.severity !== 'info')
-  show($('health'), worst ? make('a', { class: 'pill ' + worst.severity, href: cause(worst) }, worst.text) : make('span', { class: 'pill' }, 'No problems'),
+  show($('health'), worst ? make('a', { class: 'pill ' + worst.severity, href: cause(worst), title: worst.text }, worst.text) : make('span', { class: 'pill' }, 'No problems'),
     others.length > 0 && link(`${others.length + leftOut} more`, 'overview'))
   $('main').classList.remove('stale')
   show($('down'))
@@ -114,7 +117,7 @@ async function checkUser(signal) {
   /** @type {Identity} */
   const { name, role } = await (await ask('/whoami', signal)).json()
   const action = sessionStorage.getItem('token') ? 'Sign out' : role !== 'admin' && 'Sign in'
-  show($('user'), (name || action) && make('span', {}, make('b', {}, name || 'anonymous'), ', ' + role), action && make('button', { type: 'button' }, action))
+  show($('user'), (name || action) && make('span', { title: name }, make('b', {}, name || 'anonymous'), ', ' + role), action && make('button', { type: 'button' }, action))
 }
 
 /** Nothing is requested until there is a new token. @param {Refusal} refusal */
@@ -122,6 +125,7 @@ function askForToken({ status, message }) {
   const isFirstVisit = status === 401 && !sessionStorage.getItem('token')
   show($('rejected'), !isFirstVisit && make('span', { class: 'error' }, sentence(message) + '.'))
   sessionStorage.removeItem('token')
+  isAdmitted = false
   session.abort()
   leaving.abort()
   $('view').replaceChildren()
@@ -150,7 +154,7 @@ async function checkZone(signal) {
 }
 
 async function openView() {
-  if (session.signal.aborted) return
+  if (!isAdmitted) return
   const opened = address(), { name } = opened
   const last = current, focused = $('view').contains(document.activeElement) ? document.activeElement : null
   current = named(name) ?? VIEWS[0]
@@ -178,19 +182,37 @@ async function openView() {
   if (twin instanceof HTMLInputElement && twin.type === 'text') twin.selectionStart = twin.value.length
 }
 
+/** @param {AbortSignal} signal */
+const soon = signal => AbortSignal.any([signal, AbortSignal.timeout(10000)])
+
+/** @param {AbortSignal} signal */
+function admit(signal) {
+  const ignore = () => { /* the header says it */ }
+  isAdmitted = true
+  repeat(signal, () => checkNode(soon(signal)), ignore, 1000)
+  repeat(signal, () => checkZone(soon(signal)), () => { /* the views name the zone that they use */ }, 30000)
+  repeat(signal, () => checkHealth(soon(signal)), showFailure, 2000)
+  repeat(signal, async () => remember(await (await ask('/cluster', soon(signal))).json()), ignore, 10000)
+  openView()
+}
+
+/** Each refused request is a line of the audit trail, so one request goes ahead of all others. */
 function start() {
   session.abort()
+  leaving.abort()
   const { signal } = session = new AbortController()
-  const soon = () => AbortSignal.any([signal, AbortSignal.timeout(10000)])
-  const ignore = () => { /* the header says it */ }
+  isAdmitted = false
   document.body.classList.remove('anonymous')
-  show($('rejected'))
-  repeat(signal, () => checkUser(soon()), error => { if (error instanceof Refusal && isForbidden(error)) askForToken(error) }, 5000)
-  repeat(signal, () => checkNode(soon()), ignore, 1000)
-  repeat(signal, () => checkZone(soon()), () => { /* the views name the zone that they use */ }, 30000)
-  repeat(signal, () => checkHealth(soon()), showFailure, 2000)
-  repeat(signal, async () => remember(await (await ask('/cluster', soon())).json()), ignore, 10000)
-  openView()
+  $('login').hidden = true
+  $('view').replaceChildren(loading())
+  repeat(signal, async () => {
+    await checkUser(soon(signal))
+    if (!isAdmitted) admit(signal)
+  }, error => {
+    // A proxy answers with 400 or 431 if the token is too long for it.
+    if (error instanceof Refusal && [400, 403, 431].includes(error.status)) askForToken(error)
+    else if (!isAdmitted) showFailure(error)
+  }, 5000)
 }
 
 addEventListener('hashchange', openView)
@@ -208,9 +230,14 @@ $('user').addEventListener('click', ({ target }) => {
 $('skip').addEventListener('click', () => $('main').focus())
 $('login').addEventListener('submit', event => {
   const input = /** @type {HTMLInputElement} */ ($('token'))
+  const token = input.value.replace(/[\s\p{Cf}]/gu, '') // copying adds blanks and invisible characters
+  const fault = token.length > TOKEN_LENGTH_MAX ? `A token has at most ${TOKEN_LENGTH_MAX} characters.`
+    : !/^[!-~]+$/.test(token) && 'A token has only letters, digits and punctuation of ASCII.'
   event.preventDefault()
-  sessionStorage.setItem('token', input.value.replace(/[^!-~]/g, '')) // a header can have no other characters
   input.value = ''
+  show($('rejected'), fault && make('span', { class: 'error' }, fault))
+  if (fault) return
+  sessionStorage.setItem('token', token)
   start()
 })
 // Only pages of localhost and HTTPS have a clipboard. Elsewhere, the text is selected for the keyboard.

@@ -60,3 +60,7 @@ export function isForTrying() {
   const info = past.at(-1)?.of('node_info')[0]?.labels
   return info && /^(dev|test|demo)?$/.test(info.environment ?? '') && location.protocol === 'http:' && !sessionStorage.getItem('token')
 }
+
+/** Does the node list none of the problems with which it refuses events? */
+export const takesEvents = () =>
+  !past.at(-1)?.of('problem').some(({ labels, value }) => value > 0 && /^(node_failed|no_leader|no_quorum|disk_full|refusing)$/.test(labels.code))

@@ -1,5 +1,5 @@
 // dead_letters.js - the events that rules have given up, the oldest first.
-import { badge, commands, link, make, note, table, why } from '../elements.js'
+import { badge, caution, commands, link, make, table, why } from '../elements.js'
 import { kindOf, moment, quoted, zoned } from '../format.js'
 
 /** @param {import('../view.js').View} view */
@@ -9,7 +9,7 @@ export function deadLetters(view) {
   view.watch(view.card(''), async () => {
     /** @type {{ deadLetters: Execution[], next: string | null, note: string }} */
     const answer = await view.json('/deadletters', { rule, cursor, limit: 50 })
-    return [answer.note && note(answer.note), table(answer.deadLetters, 'There are no dead letters.', [
+    return [caution(answer.note), table(answer.deadLetters, 'There are no dead letters.', [
       [zoned('Given up'), x => link(moment(x.endedTime) || 'steps', 'execution', { id: x.ingestionId, rule: x.rule }), 'whole'],
       ['Rule', x => make('span', {}, link(x.rule, 'rules', { name: x.rule }), x.redriving && ' ', x.redriving && badge('redriving'))],
       ['Event', x => x.event && `${kindOf(x.event)} ${x.event.symbol ?? ''}`], ['Attempts', x => x.attempts, 'number'],

@@ -1,5 +1,5 @@
 // execution.js - what the rules did with one event. A flow's states are drawn on a common axis of time.
-import { bad, badge, bar, code, facts, link, make, note, why } from '../elements.js'
+import { bad, badge, bar, caution, code, facts, link, make, note, why } from '../elements.js'
 import { count, moment, seconds, zoned } from '../format.js'
 
 /** The steps of each visit to a state. Those of parallel branches are interleaved. @param {Step[]} steps */
@@ -53,7 +53,7 @@ export function execution(view) {
     /** @type {{ trace: Execution[], note: string }} */
     const { trace, note: remark } = await view.json('/trace/' + encodeURIComponent(id || '-'))
     const shown = trace.filter(x => !rule || x.rule === rule)
-    return [remark && note(remark), ...shown.map(card), shown.length === 0 && note('No execution of this event is recorded.'),
+    return [caution(remark), ...shown.map(card), shown.length === 0 && note('No execution of this event is recorded.'),
       shown.length < trace.length && note(link('Show all rules that took this event', 'execution', { id }))]
   }, 5000)
 }

@@ -1,7 +1,7 @@
 // overview.js - this node now and in the last hour, and what became of the events that were sent to it.
 import { bad, badge, bar, commands, link, make, note, show, table, tiles } from '../elements.js'
 import { bytes, clock, moment, number, rate, seconds, short, zone, zoned } from '../format.js'
-import { follow, isForTrying, past, perSecond } from '../metrics.js'
+import { follow, isForTrying, past, perSecond, takesEvents } from '../metrics.js'
 import { colour, plot, valueAxis, zoomOf, zoomText } from '../plot.js'
 
 /** @typedef {import('../metrics.js').Metrics} Metrics */
@@ -35,6 +35,9 @@ function latency(now, part) {
   return at === buckets.length - 1 ? '> ' + seconds(Number(buckets[at - 1].labels.le)) : '< ' + seconds(Number(buckets[at].labels.le))
 }
 
+/** A node that waits for its cluster, or repairs its log, does not know what is committed. @param {Metrics} now */
+const hasLog = now => now.sum('log_commit_index') > 0
+
 /** @param {Metrics} now */
 function figures(now) {
   const fullIn = now.sum('disk_time_to_full_seconds'), hasRules = now.sum('rules_enabled') > 0
@@ -42,9 +45,9 @@ function figures(now) {
   /** @param {string} name @param {string} view */
   const trouble = (name, view) => link(now.sum(name) > 0 ? bad(short(now.sum(name))) : '0', view)
   return tiles([
-    ['Into the log', rate(perSecond('log_events'))],
+    ['Into the log', rate(hasLog(now) ? perSecond('log_events') : null)],
     ['Refused', rate(perSecond('events_refused_total', 'events_invalid_total'))],
-    ['Events committed', short(now.sum('log_events'))],
+    ['Events committed', short(hasLog(now) ? now.sum('log_events') : null)],
     hasSpill && ['Spilled events', bad(`${short(now.sum('spill_events'))} (${bytes(now.sum('spill_bytes'))})`)],
     hasSpill && ['Age of the spill', seconds(now.sum('spill_age_seconds'))],
     hasSpill && Number.isFinite(now.sum('spill_replay_seconds')) && ['Replay needs', seconds(now.sum('spill_replay_seconds'))],
@@ -63,8 +66,7 @@ function figures(now) {
 
 /** How to send events, while the cluster has none. @param {Metrics} now */
 function firstSteps(now) {
-  const isWaiting = now.of('node_role').some(({ labels, value }) => labels.role === 'waiting' && value === 1)
-  if (now.of('log_events')[0]?.value !== 0 || isWaiting) return []
+  if (!hasLog(now) || now.sum('log_events') > 0 || !takesEvents()) return []
   const post = ['curl', location.origin + '/ingest', location.protocol === 'https:' && '--cacert ca.crt',
     sessionStorage.getItem('token') && '-H "Authorization: Bearer $TOKEN"', "-H 'Content-Type: application/json'"].filter(Boolean).join(' ')
   const trade = '{"type": "trade", "source": "demo", "id": "1", "timestamp": \'$(date +%s%N)\', "symbol": "AAPL", "price": 187.50, "size": 100}'
@@ -124,12 +126,12 @@ function feeds(now) {
   return table(rows, '', [['Feed', r => r.labels.feed], ['Line', r => r.labels.line],
     ['State', r => badge(!r.up ? 'down' : r.of('silence_seconds') >= 2 ? 'silent for ' + seconds(Math.floor(r.of('silence_seconds'))) : 'receiving')],
     ['Datagrams', r => number(r.of('datagrams_total')), 'number'], ['First', r => number(r.of('first_total')), 'number'],
-    ['Missed', r => number(r.of('missed_total')), 'number'], ['Lag', r => seconds(r.of('lag_seconds')), 'number']])
+    ['Missed', r => number(r.of('missed_total')), 'number'], ['Lag', r => seconds(r.up && r.of('datagrams_total') > 0 ? r.of('lag_seconds') : null), 'number']])
 }
 
 /** @param {Feed[]} rows */
 const collected = rows => table(rows, '', [['Feed', f => f.name], ['Collector', f => f.collector], ['State', f => badge(f.state)],
-  ['Events', f => number(f.events), 'number'], ['Lost', f => number(f.lost), 'number'], ['Lag', f => seconds(f.lagMs / 1000), 'number'],
+  ['Events', f => number(f.events), 'number'], ['Lost', f => number(f.lost), 'number'], ['Lag', f => seconds(f.state === 'live' ? f.lagMs / 1000 : null), 'number'],
   ['Reconnects', f => number(f.reconnects), 'number'], ['Spool', f => bytes(f.spoolBytes), 'number'],
   [zoned('Last error'), f => (f.errorTime ? make('span', {}, moment(f.errorTime), ' ', f.error) : f.error)]])
 

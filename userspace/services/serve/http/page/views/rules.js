@@ -1,5 +1,5 @@
 // rules.js - all rules and flows, or one of them with its recent executions.
-import { bad, badge, code, commands, facts, link, make, note, show, table, tiles, why } from '../elements.js'
+import { bad, badge, caution, code, commands, facts, link, make, note, show, table, tiles, why } from '../elements.js'
 import { moment, number, quoted, seconds, unix, zoned } from '../format.js'
 import { follow } from '../metrics.js'
 import { Refusal, isForbidden, reason } from '../requests.js'
@@ -19,7 +19,7 @@ async function listed(view, name) {
 /** @param {import('../view.js').View} view @param {string} name */
 function one(view, name) {
   const path = '/rules/' + encodeURIComponent(name), body = view.card(name), recent = view.card('Recent executions')
-  const definition = view.card('Definition', 'half optional')
+  const definition = view.card('Definition', 'half optional'), help = view.card('Commands', 'half optional')
   let isReader = false // only admins get a definition, and each refusal is a line of the audit trail
   const whole = async () => {
     try {
@@ -37,9 +37,11 @@ function one(view, name) {
   }
   view.watch(body, async () => {
     const r = await (isReader ? listed(view, name) : whole())
+    show(help, commands([['Show all of the rule', 'sluice rule show ' + quoted(name)], !r.enabled && ['Let it continue', 'sluice rule enable ' + quoted(name)],
+      r.deadLetters > 0 && ['Send its dead letters again', 'sluice deadletter redrive --rule ' + quoted(name)]]))
     return [tiles([['State', badge(r.state)], ['Lag', seconds(r.lagSeconds)], ['Delivered', number(r.delivered)],
       ['Failed attempts', number(r.failedAttempts)], ['Events given up', number(r.failed)], ['Dead letters', letters(r)], ['Redriven', number(r.redriven)],
-      r.executions ? ['Mean execution', seconds(r.executions.meanSeconds)] : false,
+      r.executions ? ['Mean execution', seconds(r.executions.succeeded + r.executions.failed > 0 ? r.executions.meanSeconds : null)] : false,
       r.executions ? ['Caught failures', number(r.executions.caught)] : false]),
     facts([['Target', r.target], ['Alarm', r.alarm?.summary], ['Last error', bad(r.error)], [zoned('Failed at'), r.error && moment(r.errorTime)],
       [zoned('Resumes at'), moment(r.resumesTime)]])]
@@ -47,13 +49,11 @@ function one(view, name) {
   view.watch(recent, async () => {
     /** @type {{ executions: Execution[], note: string }} */
     const answer = await view.json(path + '/executions', { limit: 20 })
-    return [answer.note && note(answer.note), table(answer.executions, 'No execution is recorded. Successes are only sampled.', [
+    return [caution(answer.note), table(answer.executions, 'No execution is recorded. Successes are only sampled.', [
       [zoned('Begun'), x => link(moment(x.begunTime) || 'steps', 'execution', { id: x.ingestionId, rule: name }), 'whole'], ['Outcome', x => badge(x.outcome)],
       ['Attempts', x => x.attempts, 'number'], ['Took', x => x.begunTime && x.endedTime && seconds(unix(x.endedTime) - unix(x.begunTime)), 'number'],
       ['Error', x => x.error, 'text'], ['Why', x => why(x.ingestionId), 'number']])]
   }, 5000)
-  show(view.card('Commands', 'half'), commands([['Show all of the rule', 'sluice rule show ' + quoted(name)],
-    ['Send its dead letters again', 'sluice deadletter redrive --rule ' + quoted(name)]]))
 }
 
 /** The calls that this node has made. @param {import('../metrics.js').Metrics} now */
@@ -78,7 +78,7 @@ export function rules(view) {
   view.watch(view.card(''), async () => {
     /** @type {{ rules: Rule[], note: string }} */
     const answer = await view.json('/rules')
-    return [answer.note && note(answer.note), table(answer.rules, 'There are no rules. "sluice rule set" makes one.', [
+    return [caution(answer.note), table(answer.rules, 'There are no rules. "sluice rule set" makes one.', [
       ['Name', r => link(make('b', {}, r.name), 'rules', { name: r.name })], ['State', r => badge(r.state)], ['Target', r => r.target],
       ['Lag', r => seconds(r.lagSeconds), 'number'], ['Delivered', r => number(r.delivered), 'number'],
       ['Failed attempts', r => number(r.failedAttempts), 'number'], ['Caught', r => r.executions && number(r.executions.caught), 'number'],

@@ -1,5 +1,5 @@
 // settings.js - the settings in force, and their last changes.
-import { mono, show, table } from '../elements.js'
+import { caution, mono, show, table } from '../elements.js'
 import { iso, moment, zoned } from '../format.js'
 
 /** @param {import('../view.js').View} view */
@@ -12,7 +12,7 @@ export function settings(view) {
     const answer = await view.json('/settings')
     show(history, table(answer.changes.filter(s => s.key.includes(find)).toReversed(), 'No such setting was changed yet.', [
       [zoned('Time'), s => moment(iso(s.timeMs / 1000)), 'whole'], ['Setting', s => mono(s.key)], ['Value', s => s.value || '(default)'], ['By', s => s.by]]))
-    return [table(answer.settings.filter(s => (all || find || !s.default) && s.key.includes(find)), find ? 'No setting has this text.' : 'All settings have their defaults.', [
+    return [caution(answer.note), table(answer.settings.filter(s => (all || find || !s.default) && s.key.includes(find)), find ? 'No setting has this text.' : 'All settings have their defaults.', [
       ['Setting', s => mono(s.key)], ['Value', s => s.value]])]
   })
 }

@@ -1,5 +1,5 @@
 // subscriptions.js - the named subscriptions, and how far each one lags; or the shares of one of them.
-import { badge, link, make, mono, note, table } from '../elements.js'
+import { badge, caution, link, make, mono, note, table } from '../elements.js'
 import { bytes, count, moment, number, seconds, zoned } from '../format.js'
 
 const BEHIND_S = 60 // as for a rule, whose lag is a problem from then on
@@ -87,15 +87,15 @@ function list(shares) {
 /** @param {Subscription[]} shares of one subscription */
 const details = shares => table(slowestFirst(rowsOf(shares)), 'There is no such subscription.', [
   ['Name', s => make('b', {}, s.name, sharesText(s))], ['State', s => badge(stateOf([s]))],
-  ['Reader', s => (s.member ? `member ${s.member} (${s.holder})` : s.holder), 'whole'], ['Member’s name', s => s.memberName],
-  ['Position', s => mono(s.position), 'whole'], ...lagColumns(), ['Will skip', s => mono(s.skips?.join(' '))]])
+  ['Reader', s => (s.member ? `member ${s.member} (${s.holder})` : s.holder)], ['Member’s name', s => s.memberName],
+  ['Position', s => mono(s.position)], ...lagColumns(), ['Will skip', s => mono(s.skips?.join(' '))]])
 
 /** @param {import('../view.js').View} view */
 export function subscriptions(view) {
   const { name } = view.query
   view.watch(view.card(''), async () => {
-    /** @type {Subscription[]} */
-    const shares = (await view.json('/subscriptions')).subscriptions
-    return name ? [details(shares.filter(s => s.name === name)), note(link('Show all subscriptions', 'subscriptions'))] : [list(shares)]
+    /** @type {{ subscriptions: Subscription[], note?: string }} */
+    const { subscriptions: shares, note: remark } = await view.json('/subscriptions')
+    return [caution(remark), name ? details(shares.filter(s => s.name === name)) : list(shares), name && note(link('Show all subscriptions', 'subscriptions'))]
   })
 }
