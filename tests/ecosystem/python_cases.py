@@ -5,6 +5,7 @@ and answers each with a line.
 """
 import asyncio
 import contextlib
+import functools
 import io
 import itertools
 import json
@@ -220,7 +221,7 @@ def layouts():
 
 def by_command(frame, *more):
     frame.to_csv("table.csv", index=False)
-    return subprocess.run([command, "send", "table.csv", "--address", addresses[0].split(",")[0], "--ca",
+    return subprocess.run([command, "send", "table.csv", "--keep-both", "--address", addresses[0].split(",")[0], "--ca",
                            options["ca"], "--cert", options["cert"], "--key", options["key"], "--token-file",
                            options["token_file"], *more], capture_output=True, text=True, check=False)
 
@@ -898,6 +899,8 @@ def through_failures():
 
 options = json.loads(sys.argv[1])
 addresses, command = options.pop("addresses"), options.pop("command")
+for call in "send", "send_async":  # the cases share a node, and send the same trades to sources of their own
+    setattr(sluice.Client, call, functools.partialmethod(getattr(sluice.Client, call), keep_both=True))
 with sluice.Client(addresses, **options) as client:
     assert "site-packages" in sluice.__file__
     for line in sys.stdin:

@@ -28,6 +28,7 @@ class Desk:
     def __init__(self, node: Node, python: str, folder: pathlib.Path) -> None:
         self.node, self.python, self.folder = node, python, folder
         self.source, self.address = folder.name, f"127.0.0.1:{node.port}"
+        self.keeps_both = True  # all desks have the same trades
 
     def run(self, *words: str, code: int = 0) -> str:
         env = {**os.environ, "PYTHONPATH": os.path.join(ROOT, "userspace/python"), "SLUICE_PYTHON": self.python,
@@ -41,10 +42,11 @@ class Desk:
 
     def command(self, *words: str, code: int = 0) -> str:
         return self.run("sluice", "send", "day.parquet", "--source", self.source, "--address", self.address, *words,
-                        code=code)
+                        *["--keep-both"] * self.keeps_both, code=code)
 
     def package(self, arguments: str, is_async: bool = False, code: int = 0) -> str:
-        call = f"client.send{'_async' * is_async}({arguments}, source={self.source!r}, history=True)"
+        call = (f"client.send{'_async' * is_async}({arguments}, source={self.source!r}, history=True, "
+                f"keep_both={self.keeps_both})")
         return self.run(self.python, "-Bc", "import asyncio, sluice, pyarrow.parquet as pq\n"
                         f"with sluice.Client({self.address!r}) as client:\n"
                         f"    print({'asyncio.run' * is_async}({call}))", code=code)
@@ -99,12 +101,15 @@ def test_another_source_takes_a_copy_but_no_other_reading(desk: Desk) -> None:
     first = desk.source
     desk.package('"day.parquet", time_zone="UTC"')
     desk.source = first + "-right"
+    desk.keeps_both = False
     assert "was loaded before" in desk.command("--time-zone", "America/New_York", code=4)
     right = '"day.parquet", time_zone="America/New_York", generation=2'
     desk.follow(desk.package(right, code=1), "withdraw")
+    desk.keeps_both = True
     desk.package(right)
-    desk.source = first + "-copy"
-    assert f"also in the source '{first}-right'" in desk.package(right) and desk.stored() == TRUTH
+    desk.source, desk.keeps_both = first + "-copy", False
+    said = desk.package(right, code=1)
+    assert f"also in the source '{first}-right'" in said and "--fill" in said and desk.stored() == []
     desk.source = first
     assert desk.stored() == []
 

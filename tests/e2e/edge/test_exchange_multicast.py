@@ -37,7 +37,7 @@ def send(source, data, *args, name="07032024.NASDAQ_ITCH50", code=0):
     path = os.path.join(WORK, name)
     with open(path, "wb") as f:
         f.write(data)
-    done = subprocess.run([os.path.join(BIN, "sluice"), "send", "--address", "127.0.0.1:%d" % node.port,
+    done = subprocess.run([os.path.join(BIN, "sluice"), "send", "--keep-both", "--address", "127.0.0.1:%d" % node.port,
                            "--source", source, path, *args], capture_output=True, text=True, timeout=WAIT_S,
                           env=dict(os.environ, XDG_STATE_HOME=os.path.join(WORK, "state")))
     assert done.returncode == code, done.stderr
@@ -416,7 +416,8 @@ def test_two_markets_are_listed_and_one_is_chosen_also_if_their_sessions_have_on
     assert feeds in send(name, data, "--dry-run") and feeds in send(name, data, code=4)
     assert books(name) == BOOKS
     subprocess.run([os.path.join(BIN, "sluice"), "send", "-", "--address", "127.0.0.1:%d" % node.port, "--source",
-                    name + "2", "--group", "239.1.1.3:5000,239.1.1.4:5000"], input=data, check=True, timeout=WAIT_S)
+                    name + "2", "--keep-both", "--group", "239.1.1.3:5000,239.1.1.4:5000"], input=data, check=True,
+                   timeout=WAIT_S)
     assert books(name + "2") == OTHER_BOOKS
     assert "warning: 239.1.1.1:5000 has ITCH" in send(name + "2", data, "--group", "239.1.1.3:5000,239.1.1.4:5000")
     assert "for this --group" in send(name, data, "--group", "239.1.1.1:5001", code=4)

@@ -40,8 +40,8 @@ def query(*args, of=None):
 
 
 def send_text(text, *options, code=0):
-    return node.cli("send", "--address", "127.0.0.1:%d" % node.port, "--history", "--json-summary", *options, text=text,
-                    code=code)
+    return node.cli("send", "--keep-both", "--address", "127.0.0.1:%d" % node.port, "--history", "--json-summary",
+                    *options, text=text, code=code)
 
 
 def send(*events, code=0):

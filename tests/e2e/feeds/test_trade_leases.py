@@ -47,7 +47,7 @@ def sending(node: Node, name: str, text: str, *words: str) -> Iterator[subproces
     path = pathlib.Path(WORK, name)
     path.write_text(text)
     with subprocess.Popen([BIN + "/sluice", "send", path, "--address", f"127.0.0.1:{node.port}", "--json-summary",
-                           "--retry", "600", "--give-up", "600", *words], stdout=subprocess.PIPE,
+                           "--retry", "600", "--give-up", "600", "--keep-both", *words], stdout=subprocess.PIPE,
                           env={**os.environ, "XDG_STATE_HOME": WORK}) as p:
         try:
             yield p

@@ -33,12 +33,13 @@ def write(name, text, encoding="utf-8"):
 
 
 def renamed(path):
-    """Under its own name, a file is refused in a second reading, also for another source."""
+    """Under its own name, a file is refused in a second reading."""
     return shutil.copy(path, os.path.join(WORK, next(sources)))
 
 
 def run(*args, code=0, stdin=None):
-    done = subprocess.run([os.path.join(BIN, "sluice"), "send", "--address", "127.0.0.1:%d" % node.port, *args],
+    done = subprocess.run([os.path.join(BIN, "sluice"), "send", "--keep-both", "--address",
+                           "127.0.0.1:%d" % node.port, *args],
                           input=stdin, capture_output=True, text=True, timeout=WAIT_S,
                           env=dict(os.environ, XDG_STATE_HOME=WORK))
     assert done.returncode == code, done.stderr

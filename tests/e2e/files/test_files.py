@@ -42,7 +42,8 @@ def write(name, data):
 
 
 def start(*args, to=None, **pipes):
-    command = [os.path.join(BIN, "sluice"), "send", "--address", "127.0.0.1:%d" % (to or node).port, *args]
+    command = [os.path.join(BIN, "sluice"), "send", "--keep-both", "--address", "127.0.0.1:%d" % (to or node).port,
+               *args]
     return subprocess.Popen(command, env=dict(os.environ, XDG_STATE_HOME=os.path.join(WORK, "state")),
                             **{"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "stdin": subprocess.PIPE, **pipes})
 

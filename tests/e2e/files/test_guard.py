@@ -137,7 +137,7 @@ def test_the_advice_of_python_replaces_all_slices(node: Node) -> None:
     path = file(source, seasons(6000))
     rows = list(csv.DictReader(path.read_text().splitlines()))
     with sluice.Client(source.words[-1]) as client:
-        client.send(rows, source=source.name, time_zone="UTC", history=True)
+        client.send(rows, source=source.name, time_zone="UTC", history=True, keep_both=True)
         with pytest.raises(sluice.DataError, match="all rows from a CSV or Parquet file") as refusal:
             client.send(rows, source=source.name, time_zone="America/New_York", history=True)
     [command] = re.findall(r"^  (sluice .*)", str(refusal.value), re.M)
@@ -168,14 +168,15 @@ def test_stored_events_reveal_a_wrong_order_of_the_date(node: Node, date: str, d
 @pytest.mark.parametrize("wrong", [UTC, (*NEW_YORK, "--price-unit", "0.01")])
 def test_another_source_takes_a_copy_but_no_other_reading(node: Node, wrong: tuple[str, ...]) -> None:
     first, second, copy, renamed = (Source(node) for _ in range(4))
+    second.words.remove("--keep-both")
     text = trades().replace(".5\n", "\n")
     path = file(first, text)
     send(first, path, *maps(), *wrong)
     said = send(second, path, *RIGHT, code=4)["said"]
-    assert "another file name" in said and stored(second) == []
+    assert "--keep-both" in said and stored(second) == []
     assert send(renamed, file(renamed, text), *RIGHT)["accepted"] == 3
     follow(second, said)
-    assert second.name in send(copy, path, *RIGHT)["said"]
+    send(copy, path, *RIGHT)
     assert stored(first) == [] and stored(second) == stored(copy) == stored(renamed)
 
 
@@ -308,5 +309,6 @@ def test_python_refuses_rows_of_the_past_in_another_reading(node: Node) -> None:
         assert stored(source) == TRUTH
         follow(source, str(refusal.value))
         for accepted in 3, 0:
-            assert client.send(rows, source=source.name, time_zone=zone, history=True).accepted == accepted
+            result = client.send(rows, source=source.name, time_zone=zone, history=True, keep_both=True)
+            assert result.accepted == accepted
     assert stored(source) == TRUTH

@@ -48,7 +48,7 @@ class Source:
 
     def __init__(self, node: Node) -> None:
         self.node, self.name = node, next(sources)
-        self.words = ["--source", self.name, "--address", f"127.0.0.1:{node.port}"]
+        self.words = ["--source", self.name, "--keep-both", "--address", f"127.0.0.1:{node.port}"]
 
     def file(self, rows: Input) -> str:
         if isinstance(rows, pathlib.Path):
@@ -87,7 +87,8 @@ class Source:
             events = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
             admin = stack.enter_context(socket.create_server(path, family=socket.AF_UNIX))  # type: ignore[arg-type]
             process = self.start(rows, "--address", "127.0.0.1:%d" % events.getsockname()[1], "--batch", "4",
-                                 "--in-flight", "1", *words, *["--socket", path] * ("--replace" in words))
+                                 "--in-flight", "1", *words,
+                                 *["--socket", path] * ("--replace" in words or "--fill" in self.words))
             peer: dict[Any, Any] = {}
             servers = set()
             while True:

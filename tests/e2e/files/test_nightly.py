@@ -227,6 +227,7 @@ def test_a_wide_file_keeps_other_columns_and_a_wrong_symbol_is_repaired(node: No
 @pytest.mark.parametrize("words", [(), ("--map", "price=price")])
 def test_a_wrong_symbol_source_and_zone_are_repaired_together(node: Node, words: tuple[str, ...]) -> None:
     wrong, right = Source(node), Source(node)
+    right.words.remove("--keep-both")
     path = pathlib.Path(wrong.file("time,price,size\n2024-02-01 15:00:00,180,4\n"))
     for source, symbol, zone in (wrong, "TYPO", "UTC"), (right, "AAPL", "America/New_York"):
         assert "partly" not in source.send(path, "--replace", "--symbol", symbol, "--time-zone", zone, *words)["said"]

@@ -55,7 +55,7 @@ def table(rows: list[Row]) -> str:
 
 
 def command(node: Node, source: str, *words: str) -> list[str]:
-    return [f"{BIN}/sluice", "send", *words, "--source", source, "--address", f"127.0.0.1:{node.port}"]
+    return [f"{BIN}/sluice", "send", *words, "--source", source, "--keep-both", "--address", f"127.0.0.1:{node.port}"]
 
 
 def send(node: Node, source: str, text: str | bytes, *options: str, **how: Any) -> subprocess.CompletedProcess[str]:

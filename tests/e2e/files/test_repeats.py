@@ -85,14 +85,14 @@ class Feed:
         for path, part in zip(paths, parts):
             path.write_text(table(part))
         done = subprocess.run(
-            [f"{BIN}/sluice", "send", *(["-"] if pipe else paths), "--source", self.name, "--address",
+            [f"{BIN}/sluice", "send", *(["-"] if pipe else paths), "--source", self.name, "--keep-both", "--address",
              f"127.0.0.1:{self.node.port}", *words], input="".join(map(table, parts)), text=True, capture_output=True,
             env={"XDG_STATE_HOME": WORK, "SLUICE_SOCKET": self.node.socket}, timeout=WAIT_S)
         assert done.returncode == code, done.stderr
         return done.stderr
 
     def send(self, rows: list[Row], way: str = "list", **options: Any) -> sluice.SendResult:
-        options = {"source": self.name, "history": "open" in rows[0], **options}
+        options = {"source": self.name, "history": "open" in rows[0], "keep_both": True, **options}
         if way == "async":
             return asyncio.run(self.client.send_async(rows, **options))
         return self.client.send(iter(rows) if way == "iterator" else rows, **options)

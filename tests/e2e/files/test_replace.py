@@ -142,7 +142,8 @@ def test_a_generation_without_a_withdrawal_is_refused_and_harmless_options_are_n
 def test_a_large_load_finds_other_rows_beyond_its_first_ones(step, other_at, other_rows):
     def load(times, price):
         rows = "".join(f"{MS + at},LARGE,{price},5\n" for at in times)
-        return send(write(f"large{other_at}-{price}", "time,symbol,price,size\n" + rows) + f" --source large{other_at}")
+        path = write(f"large{other_at}-{price}", "time,symbol,price,size\n" + rows)
+        return send(f"{path} --source large{other_at} --keep-both")
 
     load([other_at], 3)
     assert load(range(0, 24000 * step, step), 2)[0].get("other_rows", 0) == other_rows
@@ -329,7 +330,7 @@ def test_a_lost_receipt_is_made_up_for_unless_it_is_the_first(lost):
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.settimeout(WAIT_S)
         with start(f"sluice send - <{file} --address 127.0.0.1:{listener.getsockname()[1]} --batch 1 --in-flight 1 "
-                   "--generation 1 --count 3 --json-summary") as p:  # such a load opens no connection to compare
+                   "--generation 1 --count 3 --keep-both --json-summary") as p:  # opens no connection to compare
             relay(listener, symbols[lost])
             relay(listener, None)
             summary = json.loads(p.communicate(timeout=WAIT_S)[0])

@@ -38,8 +38,9 @@ def http(path, body=None):
 
 
 def send(table, *options, code=0):
-    return node.cli("send", "--address", "127.0.0.1:%d" % node.port, "--history", "--json-summary", "--csv", "-",
-                    *options, code=code, text=table if isinstance(table, bytes) else table.encode())
+    return node.cli("send", "--keep-both", "--address", "127.0.0.1:%d" % node.port, "--history", "--json-summary",
+                    "--csv", "-", *options, code=code,
+                    text=table if isinstance(table, bytes) else table.encode())
 
 
 def trades(table, source, *options, code=0):

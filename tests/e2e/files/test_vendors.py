@@ -41,8 +41,8 @@ def send(name, data, *args, is_refused=False):
     os.makedirs(os.path.dirname(path), exist_ok=True)
     with open(path, "wb") as f:
         f.write(data)
-    said = sluice("send", "--address", "127.0.0.1:%d" % node.port, "--source", "v%d" % source, path, *args,
-                  is_refused=is_refused)
+    said = sluice("send", "--keep-both", "--address", "127.0.0.1:%d" % node.port, "--source", "v%d" % source, path,
+                  *args, is_refused=is_refused)
     rows = sluice("query", "--socket", node.socket, "--source", "v%d" % source, "--json", "--order", "log")
     return said.stderr, [json.loads(row) for row in rows.stdout.splitlines()]
 

@@ -87,6 +87,7 @@ WAYS = [
     Way("sluice doctor --config", codes=(0, 1)),
     Way("sluice send", add="--address <ingest>"),
     Way("sluice send --generate 1000 --address"),
+    Way("sluice send trades.csv --fill", add="--address <ingest>", codes=(4,), says="none of the files' symbols"),
     Way("sluice wait"),
     Way("sluice backup"),
     Way("sluice restore", before="rm -rf before"),

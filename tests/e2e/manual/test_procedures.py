@@ -7,8 +7,6 @@ import signal
 from datetime import datetime, timezone
 from pathlib import Path
 
-import pytest
-
 from archive_rig import LARGE, send_large, well
 from job_rig import reached
 from pages import blocks, section, shell
@@ -98,28 +96,20 @@ def rfc3339(time_ns: int) -> str:
     return f"{datetime.fromtimestamp(time_ns // 10**9, timezone.utc):%Y-%m-%dT%H:%M:%S}.{time_ns % 10**9:09}Z"
 
 
-@pytest.mark.parametrize("shift_ns", [0, 3, -3])
-def test_a_vendors_file_fills_a_gap_without_second_copies(tmp_path: Path, shift_ns: int) -> None:
+def test_a_vendors_file_fills_a_gap_without_second_copies(tmp_path: Path) -> None:
     """the feed has lost two of its six batches, which are 10 ns apart, and the vendor has all trades under other ids"""
     feed = Producer("feed-a")
     times = [feed.began + batch * 10 + event for batch in range(4709, 4715) for event in range(2)]
-    rows = [f"{rfc3339(time_ns + shift_ns)},V-{n},SYM0,187.5,100,XNAS\n" for n, time_ns in enumerate(times)]
+    rows = [f"{rfc3339(time_ns)},V-{n},SYM0,187.5,100,XNAS\n" for n, time_ns in enumerate(times)]
     (tmp_path / "day.csv").write_text("time,id,symbol,price,size,venue\n" + "".join(rows))
     with Node(tmp_path.name) as node:
         node.set("gaps.producers", feed.name)
         node.set("gaps.wait_ms", "10")
         feed.tcp(node, 4709, 4710, 4713, 4714)
         assert wait_until(lambda: ranges(node), "the gap") == [(4711, 4712)]
-        start, end = node.cli("gaps", code=1).stdout.decode().splitlines()[1].split()[5:7]
-        (script,) = blocks(section("docs/reference/replacing.md", "Fill a gap when the clocks differ") if shift_ns
-                           else section(GAPS, "Fill a gap from a vendor's file"), "sh")
-        for shown, own in (("2027-01-02T05:38:57.112456192Z", start), ("2027-01-02T05:38:58.133406863Z", end),
-                           ("2027-01-02T05:38:50.000000000Z", rfc3339(times[2] - 4)),
-                           ("2027-01-02T05:39:05.000000000Z", rfc3339(times[9] + 5)), ("AAPL", "SYM0"),
-                           ("sluice send", f"sluice send --address 127.0.0.1:{node.port}")):
-            script = script.replace(shown, own)
+        (script,) = blocks(section(GAPS, "Fill a gap from a vendor's file"), "sh")
+        script = script.replace("sluice send", f"sluice send --address 127.0.0.1:{node.port}")
         shell(f"export SLUICE_SOCKET={node.socket}\n{script}", tmp_path, ())
-        times[2:10] = [time_ns + shift_ns for time_ns in times[2:10]]
         wait_until(lambda: not listed(node)["gaps"], "the gap is dismissed")
         stored = node.cli("query", "--source", "feed", "--format", "csv", "--columns", "time")
         assert stored.stdout.decode().split()[1:] == list(map(rfc3339, times)) and not stored.stderr

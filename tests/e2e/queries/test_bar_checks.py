@@ -170,7 +170,8 @@ class Market(Node):
     def load(self, events: list[Event]) -> None:
         lines = "\n".join(json.dumps({"id": os.urandom(8).hex(), **{k: v for k, v in e.items() if v != ""}})
                           for e in events)
-        self.cli("send", "--address", f"127.0.0.1:{self.port}", "--history", "--json", "-", text=lines.encode())
+        self.cli("send", "--keep-both", "--address", f"127.0.0.1:{self.port}", "--history", "--json", "-",
+                 text=lines.encode())
 
     def bars(self, query: str, by: str = "http") -> Any:
         """Returns the rows, or the refusal."""

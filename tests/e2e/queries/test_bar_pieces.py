@@ -36,7 +36,7 @@ def trade(symbol: str, day: str, second: float, **more: Any) -> dict[str, Any]:
 
 
 def send(node: Node, *events: dict[str, Any]) -> None:
-    node.cli("send", "--address", f"127.0.0.1:{node.port}", "--history", "--quiet", "--json", "-",
+    node.cli("send", "--keep-both", "--address", f"127.0.0.1:{node.port}", "--history", "--quiet", "--json", "-",
              text="\n".join(map(json.dumps, events)).encode())
 
 

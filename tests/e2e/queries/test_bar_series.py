@@ -34,7 +34,8 @@ def send(symbol: str, *events: Event, zone: str = NEW_YORK) -> None:
         moment = datetime.fromisoformat(time if "T" in time else "2024-" + time)
         lines.append(json.dumps({"source": "s", "symbol": symbol, "id": os.urandom(8).hex(), **event,
                                  "timestamp": moment.replace(tzinfo=moment.tzinfo or ZoneInfo(zone)).isoformat()}))
-    node.cli("send", "--address", f"127.0.0.1:{node.port}", "--history", "--json", "-", text="\n".join(lines).encode())
+    node.cli("send", "--keep-both", "--address", f"127.0.0.1:{node.port}", "--history", "--json", "-",
+             text="\n".join(lines).encode())
 
 
 def bar(time: str, price: int, length: str, volume: int, **more: str) -> Event:

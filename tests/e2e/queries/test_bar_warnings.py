@@ -30,7 +30,8 @@ def send(symbol, *events, zone="UTC", source="s"):
         moment = datetime.fromisoformat("2024-" + time).replace(tzinfo=ZoneInfo(zone)).isoformat()
         lines.append(json.dumps({"source": source, "symbol": symbol, "id": symbol + event["type"] + time,
                                  "timestamp": moment, **event}))
-    node.cli("send", "--address", f"127.0.0.1:{node.port}", "--history", "--json", "-", text="\n".join(lines).encode())
+    node.cli("send", "--keep-both", "--address", f"127.0.0.1:{node.port}", "--history", "--json", "-",
+             text="\n".join(lines).encode())
 
 
 def bar(time, price, length="1d"):

@@ -48,7 +48,7 @@ def send(node, symbol, *events, kind="trade"):
     lines = [json.dumps({"type": kind, "source": "s", "symbol": symbol, "id": os.urandom(8).hex(),
                          "timestamp": datetime.datetime.fromisoformat(time).replace(tzinfo=NEW_YORK).isoformat(),
                          **members}) for time, members in events]
-    node.cli("send", "--address", "127.0.0.1:%d" % node.port, "--history", "--quiet", "--json", "-",
+    node.cli("send", "--keep-both", "--address", "127.0.0.1:%d" % node.port, "--history", "--quiet", "--json", "-",
              text="\n".join(lines).encode())
 
 

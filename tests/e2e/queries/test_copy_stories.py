@@ -121,7 +121,7 @@ class Reader(Node):
                              "sequence": t.truth + 1})
                  for symbol, story in stories.items() for source, feed in enumerate(story.feeds)
                  for row, t in enumerate(feed))
-        self.cli("send", "--address", f"127.0.0.1:{self.port}", "--history", "--json", "-",
+        self.cli("send", "--keep-both", "--address", f"127.0.0.1:{self.port}", "--history", "--json", "-",
                  text="\n".join(lines).encode())
 
     def truths(self, symbol: str, from_ns: int, to_ns: int) -> list[int] | None:

@@ -45,7 +45,7 @@ class Firm(Node):
 
     def load(self, *batches: list[Event]) -> None:
         for events in batches:
-            self.cli("send", "--address", f"127.0.0.1:{self.port}", "--history", "--json", "-",
+            self.cli("send", "--keep-both", "--address", f"127.0.0.1:{self.port}", "--history", "--json", "-",
                      text="\n".join(map(json.dumps, events)).encode())
 
     def rows(self, *words: Any) -> list[Event]:

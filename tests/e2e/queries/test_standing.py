@@ -46,7 +46,8 @@ class Market:
     def send(self, *events: Row) -> None:
         lines = [json.dumps({"type": "trade", "source": "s", **e, "timestamp": BEGIN_NS + e["timestamp"] * S})
                  for e in events]
-        self.node.cli("send", "--address", "127.0.0.1:%d" % self.node.port, "--history", "--quiet", "--json", "-",
+        self.node.cli("send", "--keep-both", "--address", "127.0.0.1:%d" % self.node.port, "--history", "--quiet",
+                      "--json", "-",
                       text="\n".join(lines).encode())
 
     def command(self, options: Options, *more: str) -> list[Row]:

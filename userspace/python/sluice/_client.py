@@ -125,7 +125,7 @@ class Client:
              time_zone: str | None = None, rename: Mapping[str, str] | None = None,
              other_columns: Literal["refuse", "skip", "keep"] = "refuse", ids: Ids = None,
              durability: Durability = None, history: bool = False,
-             check: bool = True, generation: int | None = None) -> SendResult:
+             check: bool = True, generation: int | None = None, keep_both: bool = False) -> SendResult:
         """Stores rows as events, and returns when each has its receipt.
 
         data            A dict, an Event, the bytes of a serialized event, a pandas or Polars DataFrame, Arrow data, the
@@ -144,9 +144,11 @@ class Client:
         check           Raises RefusedError if rows are refused. An invalid row stops a table or a list before
                         any row is sent.
         generation      Appends ~N to every id, so that corrected rows go in whole after `sluice withdraw`.
+        keep_both       Loads a table or history even if another source has its trades.
         """
         rules = send_rules(self._cluster, data, source, symbol, type, time_zone, rename, other_columns, ids,
                            durability, generation)
+        rules.keeps_both = keep_both
         with Progress("sent", self._progress, length(data)) as progress:
             sender = Sender(self._cluster, self._pool.get(history), history, DURABILITIES[durability],
                             self._pool.run(), progress)
@@ -168,13 +170,14 @@ class Client:
                          other_columns: Literal["refuse", "skip", "keep"] = "refuse",
                          ids: Ids = None,
                          durability: Durability = None, history: bool = False, check: bool = True,
-                         generation: int | None = None) -> SendResult:
+                         generation: int | None = None, keep_both: bool = False) -> SendResult:
         """As `send`, for asyncio. `data` may also be an async iterable. Concurrent calls share one connection.
 
         A plain iterator runs in the event loop, so it must not block. Rows of a cancelled call may be stored.
         """
         rules = send_rules(self._cluster, data, source, symbol, type, time_zone, rename, other_columns, ids,
                            durability, generation)
+        rules.keeps_both = keep_both
         key = asyncio.get_running_loop(), history, durability
         if key not in self._couriers:
             for other in list(self._couriers):

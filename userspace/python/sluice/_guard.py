@@ -1,7 +1,8 @@
-"""Refuses a table that the cluster has in another reading, and records the loads of Parquet files.
+"""Refuses a table that the cluster has in another reading or source, and records the loads of Parquet files.
 
 docs/design/loads.md#the-guard has the rules. A table is judged by its first slice, because it is encoded only once.
 """
+import functools
 import hashlib
 import operator
 import os
@@ -21,6 +22,7 @@ from ._rows import Chunk, Rules, source_of
 
 LIVE_NS = 60 * 10 ** 9  # a table of younger rows is part of a live feed
 FIRST_SAMPLES, SPREAD_SAMPLES, SAMPLE_BYTES_MAX, SAMPLES_MIN = 8, 14, 500, 3
+TRADE_HEAD, CANDIDATES = b"\x08\x01", 512  # how a trade begins; the rows among which its samples are chosen
 ROWS_COUNT = 3  # in net/trades/known_rows.h, with the two structs below
 COUNT_QUESTION, COUNT_ANSWER = struct.Struct("<BxH12xQQ24xQQ88x"), struct.Struct("<32x256s112xQ")
 # The fields of Load in wire.proto.
@@ -45,6 +47,12 @@ def file_digest(path: Any) -> int:
 
 def shown(ns: int) -> str:
     return datetime.fromtimestamp(ns / 1e9, timezone.utc).isoformat()
+
+
+@functools.cache
+def warn_unsearched(source: bytes, cause: bytes) -> None:
+    log.warning("cannot check whether another source has the trades of %r: %s. keep_both=True skips the check",
+                source.decode(), cause.decode())
 
 
 class Guard:
@@ -107,6 +115,8 @@ class Guard:
         self.refuse_other_reading(load, [each for each in loads if load and each.get(FILE) == load[FILE]], samples)
         if 2 in dict(answer):
             self.refuse_unrecorded(dict(pb.fields(dict(answer)[2])), len(events))
+        if not self.rules.keeps_both:
+            self.refuse_copy(events)
         if load and dict(answer).get(3):
             self.load = load
             self.save(self.source, {IS_OPEN: True})
@@ -126,7 +136,8 @@ class Guard:
 
     def refuse_other_reading(self, own: dict[int, int], loads: list[dict[int, Any]], samples: list[bytes]) -> None:
         """A load with another given symbol or type, or with another source and file name, is one of other data."""
-        loads = [each for each in loads if (each[SOURCE] == self.source or each.get(NAME) == own[NAME])
+        loads = [each for each in loads
+                 if (each[SOURCE] == self.source or each.get(NAME) == own[NAME] and not self.rules.keeps_both)
                  and not (own[LABEL] and each.get(LABEL, 0) & LABEL_GIVEN not in (0, own[LABEL]))]
         repeated = max((each[FIRST] for each in loads if each.get(OPTIONS) == own[OPTIONS] and PART in each), default=0)
         others = []
@@ -142,6 +153,22 @@ class Guard:
         if others:
             self.refuse(f"{self.path} was loaded before with another reading: with other arguments, by `sluice send` "
                         "or by an earlier release", others)
+
+    def refuse_copy(self, events: list[bytes]) -> None:
+        rows = [pb.fields(each)[0][1] for each in events[::len(events) // CANDIDATES + 1]
+                if source_of(each) == self.source]
+        trades = [row for row in rows if row.startswith(TRADE_HEAD) and len(row) <= SAMPLE_BYTES_MAX]
+        if len(trades) < SAMPLES_MIN:
+            return
+        samples = b"".join(pb.message(3, each) for each in trades[::len(trades) // SPREAD_SAMPLES + 1])
+        answer = dict(pb.fields(self.ask(self.source, samples + pb.number(5, True)) or b""))
+        if 5 in answer:
+            warn_unsearched(self.source, bytes(answer[5]))
+        if 4 in answer:
+            other = answer[4].decode()
+            raise DataError(f"the source {other!r} has these trades already, so nothing was sent. To keep both, pass "
+                            "keep_both=True. To store only the rows that this source lacks, load them from a CSV or "
+                            f"Parquet file:\n  {shlex.join(['sluice', 'send', self.path or 'FILE', '--fill', other])}")
 
     def count(self, source: bytes, first: int, last: int) -> int | None:
         """The visible events in these records, or None in a doubt. A source that this sender may not write has none."""

@@ -107,6 +107,7 @@ class Rules:
     hidden: HiddenBars | None = None
     spans: Spans | None = None  # of a table, or of history
     skips_placeholders: bool = True
+    keeps_both: bool = False  # copies, if another source has the trades
     repeats_rows: bool = True  # after a rollback, as `send` does
     fresh_types: Callable[[bool, list[str]], Mapping[str, int]] = lambda may_wait, needed: {}  # Cluster.fresh_types()
     fresh_schema: Callable[[bool, str], str] = lambda may_wait, name: ""  # Cluster.fresh_schema()

@@ -13,9 +13,11 @@
 #include "base/job/budget.h"
 #include "cluster/wire/peer_frame.h"
 #include "net/fault.h"
+#include "store/gaps/spans.h"
 #include "store/state/apply.h"
 #include "store/state/loads.h"
 #include "trades/earlier_reading.h"
+#include "trades/other_source.h"
 
 #define RECORD_NS  (5 * NS_PER_S)
 #define TIMEOUT_NS (60 * NS_PER_S)
@@ -26,6 +28,7 @@ enum reason { SAME_SERIES, HAS_TWINS, SAME_FILE, SAME_PATH, UNRELATED };
 struct selection {
     struct load_search *search;
     const struct store *store;
+    struct settings_bars settings;
 };
 
 bool load_search_read(struct load_search *s, const sluice_v1_TradesQuestion *q)
@@ -75,7 +78,35 @@ static enum reason reason_of(const struct load_search *s, const sluice_v1_Load *
     return has_source && asked->path != 0 && load->path == asked->path ? SAME_PATH : UNRELATED;
 }
 
-/* Runs on the cluster thread. */
+/* A stream's span is left out, so a fill takes its time for unknown. */
+static void on_span(void *search, const sluice_v1_Span *span)
+{
+    struct load_search *s = search;
+    sluice_v1_LoadAnswer *a = &s->answer;
+
+    if (span->kind != sluice_v1_Span_Kind_WATCHED || span->type != 0 || span->symbol[0] != '\0' ||
+        span->to_ns < s->question.asked.from_ns || span->from_ns > s->question.asked.to_ns ||
+        a->watched_count == pb_arraysize(sluice_v1_LoadAnswer, watched))
+        return;
+    a->watched[a->watched_count++] = span->from_ns;
+    a->watched[a->watched_count++] = span->to_ns;
+}
+
+/* This and the next two run on the cluster thread. */
+static void spans_select(void *selection)
+{
+    const struct selection *by = selection;
+
+    spans_visit(store_gaps(by->store), by->search->source, on_span, by->search);
+}
+
+static void settings_select(void *selection)
+{
+    struct selection *by = selection;
+
+    by->settings = store_settings(by->store)->bars;
+}
+
 static void loads_select(void *selection)
 {
     struct load_search *s = ((struct selection *)selection)->search;
@@ -91,6 +122,26 @@ static void loads_select(void *selection)
     }
 }
 
+/* Returns 0, or the error of a query or of the cluster thread. */
+static int answer_find(struct load_search *s, const struct trade_node *node, const struct query *q)
+{
+    struct selection by = { .search = s, .store = node->store };
+
+    if (s->question.wants_watched)
+        return cluster_call(node->cluster, spans_select, &by);
+    if (s->question.seeks_copy && !s->may_read) {
+        strcpy(s->answer.unsearched, "this sender may not read events");
+        return 0;
+    }
+    if (s->question.seeks_copy)
+        return cluster_call(node->cluster, settings_select, &by)
+                   ?: other_source_find(node->parts, q, &by.settings, &s->question, &s->answer);
+    const int found = earlier_reading_find(node->parts, q, &s->question, &s->answer.earlier);
+
+    s->answer.has_earlier = found > 0;
+    return found < 0 ? found : cluster_call(node->cluster, loads_select, &by);
+}
+
 static void loads_find(struct load_search *s, struct trade_search *on)
 {
     const struct record_source *log = on->node.log;
@@ -100,18 +151,14 @@ static void loads_find(struct load_search *s, struct trade_search *on)
     if (!trade_search_pass_barrier(on))
         return;
     const struct query q = trade_search_query(on, s->source, &expiry, &hole, TIMEOUT_NS);
-    const int found = earlier_reading_find(on->node.parts, &q, &s->question, &s->answer.earlier);
+    const int e = answer_find(s, &on->node, &q);
 
-    s->answer.has_earlier = found > 0;
     if (q.last == 0 || log->history(log->arg) != q.history)
         on->query.result = -ESTALE;
-    else if (budget_is_shortage(found))
+    else if (budget_is_shortage(e))
         live_query_refuse_memory(&on->query);
-    else if (found < 0)
-        on->query.result = found;
     else
-        on->query.result =
-            cluster_call(on->node.cluster, loads_select, &(struct selection){ s, on->node.store });
+        on->query.result = e;
 }
 
 void load_search_answer(struct load_search *s, struct trade_search *on)

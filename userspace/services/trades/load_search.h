@@ -1,6 +1,6 @@
 /*
- * load_search.h - answers a sender's LoadQuestion: records a load, or finds the earlier loads of a
- * file (docs/design/loads.md#the-guard).
+ * load_search.h - answers a sender's LoadQuestion: records a load, finds the earlier loads of a
+ * file (docs/design/loads.md#the-guard) or its copy in another source, or lists watched spans.
  *
  * Thread:  any that may wait, so neither a worker nor the cluster thread.
  * Errors:  are left in the trade_search, and the client asks again.
@@ -14,6 +14,7 @@
 struct load_search {
     sluice_v1_LoadQuestion question;
     char source[KNOWN_SOURCE_BYTES];
+    bool may_read; /* so the sender may learn what other sources have */
     sluice_v1_LoadAnswer answer;
     size_t bytes;
     uint8_t encoded[sluice_v1_LoadAnswer_size];

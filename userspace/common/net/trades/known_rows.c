@@ -209,11 +209,11 @@ struct row_values row_values_read(const struct row_fields *f)
     if (f->type == sluice_v1_EventType_TRADE) {
         const struct trade_field t = FIELD(f->event, Event_trade), id = FIELD(t, Trade_trade_id);
 
-        return (struct row_values){
-            number_hash(wire_unzigzag(FIELD(t, Trade_price).n), FIELD(t, Trade_price_scale), 0),
-            number_hash(FIELD(t, Trade_size).n, FIELD(t, Trade_size_scale), 0),
-            text_of(id).n > 0 ? hash(id, 0) : 0
-        };
+        return (struct row_values){ .prices = number_hash(wire_unzigzag(FIELD(t, Trade_price).n),
+                                                          FIELD(t, Trade_price_scale), 0),
+                                    .size = number_hash(FIELD(t, Trade_size).n,
+                                                        FIELD(t, Trade_size_scale), 0),
+                                    .trade_id = text_of(id).n > 0 ? hash(id, 0) : 0 };
     }
     if (f->type == sluice_v1_EventType_BAR) {
         const struct trade_field b = FIELD(f->event, Event_bar);
@@ -230,7 +230,8 @@ struct row_values row_values_read(const struct row_fields *f)
 
     return (struct row_values){
         .prices = number_hash(wire_unzigzag(FIELD(q, Quote_ask_price).n), scale, bid),
-        .size = number_hash(FIELD(q, Quote_bid_size).n, FIELD(q, Quote_size_scale), 0)
+        .size = number_hash(FIELD(q, Quote_bid_size).n, FIELD(q, Quote_size_scale), 0),
+        .ask_size = number_hash(FIELD(q, Quote_ask_size).n, FIELD(q, Quote_size_scale), 0)
     };
 }
 

@@ -132,6 +132,7 @@ struct row_values {
     uint64_t prices;   /* of a trade, a quote or a bar's close; of other events, all their values */
     uint64_t size;     /* 0: the size or volume is 0, or the event has none */
     uint64_t trade_id; /* 0: none */
+    uint64_t ask_size; /* of a quote, whose `size` is that of its bid */
 };
 
 struct row_values row_values_read(const struct row_fields *f);

@@ -38,17 +38,17 @@ static void first_sample_add(struct reading *r, const struct row_fields *f, uint
 }
 
 /* When the array is full, every second sample goes, and the distance doubles. */
-static void spread_sample_add(struct reading *r, const struct row_fields *f)
+static void spread_add(struct spread *s, const struct row_fields *f)
 {
-    if ((++r->later_rows & ((UINT64_C(1) << r->distance_log2) - 1)) != 0)
+    if ((++s->rows & ((UINT64_C(1) << s->distance_log2) - 1)) != 0)
         return;
-    sample_set(&r->spread[r->spreads++], f);
-    if (r->spreads < READING_SPREAD_SAMPLES)
+    sample_set(&s->sample[s->n++], f);
+    if (s->n < READING_SPREAD_SAMPLES)
         return;
-    r->spreads /= 2;
-    r->distance_log2++;
-    for (unsigned i = 0; i < r->spreads; i++)
-        r->spread[i] = r->spread[2 * i + 1];
+    s->n /= 2;
+    s->distance_log2++;
+    for (unsigned i = 0; i < s->n; i++)
+        s->sample[i] = s->sample[2 * i + 1];
 }
 
 /* The lowest byte of a series is its type. */
@@ -134,7 +134,9 @@ void reading_add(struct reading *r, const struct row_fields *f, size_t suffix_by
     if (is_priced && r->firsts < READING_FIRST_SAMPLES)
         first_sample_add(r, f, prices);
     else
-        spread_sample_add(r, f);
+        spread_add(&r->later, f);
+    if (f->type == sluice_v1_EventType_TRADE)
+        spread_add(&r->trades, f);
     sample_set(&r->last, f);
 }
 
@@ -143,10 +145,16 @@ void reading_samples(const struct reading *r, sluice_v1_LoadQuestion *q)
     q->samples_count = 0;
     for (unsigned i = 0; i < r->firsts; i++)
         q->samples[q->samples_count++] = r->first[i];
-    for (unsigned i = 0; i < r->spreads; i++)
-        q->samples[q->samples_count++] = r->spread[i];
+    for (unsigned i = 0; i < r->later.n; i++)
+        q->samples[q->samples_count++] = r->later.sample[i];
     if (r->last.size > 0)
         q->samples[q->samples_count++] = r->last;
+}
+
+void reading_trade_samples(const struct reading *r, sluice_v1_LoadQuestion *q)
+{
+    q->samples_count = (pb_size_t)r->trades.n;
+    memcpy(q->samples, r->trades.sample, sizeof r->trades.sample);
 }
 
 bool reading_begins_like(const struct reading *r, const sluice_v1_Load *load)

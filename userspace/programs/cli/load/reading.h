@@ -16,6 +16,13 @@
 #define READING_FIRST_SAMPLES  8u
 #define READING_SPREAD_SAMPLES 14u
 
+/* Rows at equal distances. */
+struct spread {
+    sluice_v1_LoadQuestion_samples_t sample[READING_SPREAD_SAMPLES];
+    uint64_t rows;
+    unsigned n, distance_log2;
+};
+
 struct reading {
     sluice_v1_Load load;           /* reading_add() sets the members that follow from the events */
     uint64_t head[64], prices[64]; /* the digests of the first 1, 2, 4, ... events */
@@ -28,11 +35,10 @@ struct reading {
     size_t spans, span_room, last_span;
 
     /* The first rows with distinct prices, then rows at equal distances, and the last row. */
-    sluice_v1_LoadQuestion_samples_t first[READING_FIRST_SAMPLES], spread[READING_SPREAD_SAMPLES],
-        last;
+    sluice_v1_LoadQuestion_samples_t first[READING_FIRST_SAMPLES], last;
+    struct spread later, trades; /* of the rows after `first`, and of all trades */
     uint64_t first_prices[READING_FIRST_SAMPLES];
-    uint64_t later_rows; /* that have followed `first` */
-    unsigned firsts, spreads, distance_log2;
+    unsigned firsts;
 };
 
 /* Load.label has three digests, each of which may be 0. */
@@ -51,6 +57,7 @@ enum kinship {
 /* The last suffix_bytes of the event's id are those of a generation, and do not count. */
 void reading_add(struct reading *r, const struct row_fields *f, size_t suffix_bytes);
 void reading_samples(const struct reading *r, sluice_v1_LoadQuestion *q);
+void reading_trade_samples(const struct reading *r, sluice_v1_LoadQuestion *q);
 /* Do this reading's first events equal those of the load? False if that is not known. */
 bool reading_begins_like(const struct reading *r, const sluice_v1_Load *load);
 /* Has the load as many rows, with the same prices? */

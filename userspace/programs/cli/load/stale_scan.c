@@ -107,9 +107,8 @@ static int on_response(void *reading, const struct admin_response *r)
         const int rc = cli_decode(r, ADMIN_BODY_QUERY_END, sluice_v1_QueryEnd_fields, &end);
 
         return end.late || end.full
-                   ? cli_error(
-                         CLI_REFUSED,
-                         "the stored events cannot be read in time; replace fewer files at once")
+                   ? cli_error(CLI_REFUSED,
+                               "the stored events cannot be read in time; give fewer files at once")
                    : rc;
     }
     if (admin_event_decode(&event, r->body, r->body_bytes) < 0 ||

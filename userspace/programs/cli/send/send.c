@@ -36,6 +36,7 @@ static const char examples[] =
     "Examples:\n"
     "  sluice send trades/*.csv.gz --rejects left-out.jsonl\n"
     "  sluice send prices.csv --symbol AAPL --time-zone America/New_York\n"
+    "  sluice send trades.csv --fill feed --dry-run\n"
     "  sluice send feed.csv --dry-run >feed.yaml\n"
     "  sluice send --json bodies.jsonl --format open\n"
     "  sluice send --csv day.csv.gz --source replay --rate 5000\n"
@@ -47,8 +48,8 @@ static const char examples[] =
     "Exit codes: 0 all accepted (over UDP: sent), 1 some refused or without receipt (or the\n"
     "receipts file or the summary could not be written), 2 usage, 3 cannot connect or connection\n"
     "lost, 4 the input is refused: it has a bad line, is ambiguous, or is already stored in\n"
-    "another reading, 5 all are stored, but the other region has not confirmed some of them in\n"
-    "time, as --durability region or the settings ask for.\n"
+    "another reading or source, 5 all are stored, but the other region has not confirmed some of\n"
+    "them in time, as --durability region or the settings ask for.\n"
     "On a signal, the program prints its progress and exits; a shell then shows 130 (Ctrl-C)\n"
     "or 143. With --generate 0 a signal is the ordinary end.\n";
 
@@ -75,6 +76,7 @@ static int take_source(void *options, const char *name, const char *value)
     struct send_options *o = options;
 
     o->source = o->generate.source = value;
+    o->fill = strcmp(name, "fill") == 0 ? value : o->fill;
     return valid_if(*value && strlen(value) <= 64);
 }
 
@@ -190,10 +192,15 @@ static const struct flag flags[] = {
       "correct an earlier load: withdraw the stored events that the files\n"
       "lack, within their sources, types, symbols and times, and send the\n"
       "missing rows. With --dry-run it only counts them" },
+    { "fill", "SOURCE", FLAG_CALL_ALL(take_source, .takes = "1 to 64 bytes", .in_full = true),
+      "store only the trades and quotes that this source lacks, and close the\n"
+      "gaps that they fill. With --dry-run it only counts them" },
+    { "keep-both", NULL, FLAG_BOOL(keeps_both, .in_full = true),
+      "load the files even if another source has their trades" },
     { "socket", "PATH", FLAG_TEXT(admin.socket, .in_full = true), NULL },
     { "config", "FILE", FLAG_TEXT(admin.config, .in_full = true),
-      "with --replace: a node's admin socket, or its configuration (default:\n"
-      "the profile, $SLUICE_SOCKET, or the local node at --address)" },
+      "with --replace or --fill: a node's admin socket, or its configuration\n"
+      "(default: the profile, $SLUICE_SOCKET, or the local node at --address)" },
     { "generation", "N", FLAG_NUMBER(generation, 1, SEND_GENERATION_MAX, .in_full = true),
       "append ~N to every id, which stores the rows again even if the\n"
       "cluster has them. To correct a file, use --replace" },
@@ -392,17 +399,24 @@ static void patience_set(struct send_options *o, const struct command_words *wor
         o->wait_s = o->retry_s;
 }
 
+/* For --replace and --fill. */
 static int replace_check(struct send_options *o, const struct cli_options *common)
 {
     const bool names_node = o->admin.socket != NULL || o->admin.config != NULL;
+    const char *name = o->replaces ? "--replace" : "--fill";
 
-    if (!o->replaces)
-        return names_node ? cli_usage("--socket and --config are for --replace") : 0;
+    if (!o->replaces && o->fill == NULL)
+        return names_node ? cli_usage("--socket and --config are for --replace and --fill") : 0;
+    if (o->fill != NULL &&
+        (o->replaces || o->keeps_both || command_line_given(&common->words, "source")))
+        return cli_usage(
+            "--fill names the rows' source, and takes no --source, --replace or --keep-both");
     if (send_replace_obstacle(o) != NULL)
-        return cli_usage("--replace %s", send_replace_obstacle(o));
+        return cli_usage("%s %s", name, send_replace_obstacle(o));
     if (o->generation > 0 || o->from_line > 1 || o->count > 0)
-        return cli_usage("--replace sends whole files and chooses their ids, so it takes no "
-                         "--generation, --from-line or --count");
+        return cli_usage("%s sends whole files and chooses their %s, so it takes no "
+                         "--generation, --from-line or --count",
+                         name, o->replaces ? "ids" : "rows");
     if (!names_node && !(common->profile_is_inherited && o->is_address_given)) {
         o->admin.profile = common->profile;
         o->admin.node = common->node;
@@ -529,7 +543,7 @@ static int run_open(struct send_run *r)
         r->compare = e->generate ? NULL : send_compare_open(r);
     }
     if (rc == 0 && checks)
-        rc = send_guard_files(r);
+        rc = o->fill != NULL ? send_fill_begin(r) : send_guard_files(r);
     return rc == 0 && o->replaces ? send_replace_begin(r) : rc;
 }
 
@@ -552,7 +566,8 @@ static int run(const struct send_options *o)
     if (rc == 0 && o->dry_run) {
         rc = send_dry_run(&r->events);
     } else if (rc == 0 && o->only_plans) {
-        send_replace_print_plan(r);
+        rc = r->fill != NULL ? send_fill_finish(r) : 0;
+        send_summary_plan(r);
     } else if (rc == 0) {
         r->start_ns = r->from_ns = r->progress_ns = clock_monotonic_ns();
         rc = o->replaces ? send_replace_finish(r) : send_run_all(r);
@@ -562,7 +577,9 @@ static int run(const struct send_options *o)
         send_load_end(r->load);
         send_compare_file_end(r); /* of a run that has stopped within a file */
         send_run_note(r);
-        if (rc == 0 && finish == 0 && !o->replaces)
+        if (rc == 0 && finish == 0 && r->fill != NULL)
+            rc = send_fill_finish(r);
+        else if (rc == 0 && finish == 0 && !o->replaces)
             send_compare_end(r);
         rc = send_summary(r, rc ? rc : finish);
     } else if (send_is_interrupted()) {
@@ -575,6 +592,7 @@ static int run(const struct send_options *o)
     send_tcp_close(r->tcp);
     send_udp_close(r->udp);
     send_replace_close(r->replace);
+    send_fill_close(r->fill);
     send_compare_close(r->compare);
     send_load_close(r->load);
     send_events_close(&r->events);
@@ -600,8 +618,8 @@ int send_main(int argc, char **argv)
     options.words_n = (unsigned)(common.words.arg - options.words);
     options.profile = common.profile_is_inherited ? NULL : common.profile;
     options.is_address_given = command_line_given(&common.words, "address") > 0;
-    options.only_plans = options.dry_run && options.replaces;
-    options.dry_run &= !options.replaces;
+    options.only_plans = options.dry_run && (options.replaces || options.fill != NULL);
+    options.dry_run &= !options.only_plans;
     rc = files_take(&options, &common.words);
     rc = rc ? rc : options_check(&options, &common);
     rc = rc ? rc : replace_check(&options, &common);

@@ -21,6 +21,7 @@
  * send_guard.c    refuses a second reading of a file, and records loads
  * send_compare.c  compares rows with the cluster
  * send_replace*.c the steps of --replace; see send_replace.h
+ * send_fill.c     the steps of --fill
  * send_table.c    the options of tables
  * send_tcp.c      libsluice
  * send_udp.c      datagrams, sendmmsg
@@ -112,8 +113,9 @@ struct send_options {
     const char *profile; /* of --profile */
     bool is_address_given;
     uint32_t generation; /* 0: ids stay as they are */
-    bool replaces;
-    bool only_plans;          /* --dry-run beside --replace, which leaves dry_run false */
+    bool replaces, keeps_both;
+    const char *fill;         /* the source of --fill, which is also `source` */
+    bool only_plans;          /* --dry-run beside --replace or --fill, which leaves dry_run false */
     struct cli_options admin; /* the node through which --replace withdraws */
     enum send_from from;
     const char *file;   /* of --json or --csv */
@@ -606,6 +608,7 @@ struct send_run {
     struct send_load *load;       /* NULL over UDP */
     struct send_compare *compare; /* NULL over UDP, and for the generator */
     struct send_replace *replace; /* NULL without --replace */
+    struct send_fill *fill;       /* NULL without --fill */
     FILE *rejects;
     uint64_t made, lines_bad, unsent;
     uint64_t ordinal, file_bad; /* of the open file: events that were read, and bad lines */
@@ -631,7 +634,8 @@ struct send_watcher {
     /* For each event that the run will send, in order. e->files - 1 is the number of its file.
      * After a member's first events, another thread may call it, while the reader goes on. */
     void (*on_event)(void *arg, const struct send_events *e, const void *event, size_t bytes);
-    /* After the last event of a file that was read to its end. The file is still open. */
+    /* After the last event of a file that was read to its end. The file is still open. May be
+     * NULL. */
     void (*on_file_end)(void *arg, const struct send_events *e);
     void *arg;
 };
@@ -685,11 +689,22 @@ int send_replace_rename(struct send_run *r);
 int send_replace_find(struct send_run *r);
 /* Prints the lines or JSON members of the summary. */
 void send_replace_print(const struct send_run *r);
-/* Prints the whole summary of a dry run. */
-void send_replace_print_plan(const struct send_run *r);
 void send_replace_close(struct send_replace *p);
 
+/* --- send_fill.c; an int is 0, or an exit code after a message on stderr --- */
+/* Checks the files with send_check(), and finds the rows that the feed lacks. */
+int send_fill_begin(struct send_run *r);
+/* Takes the batch's last event out again, unless the feed lacks it or this is no fill. */
+bool send_fill_drops(struct send_run *r);
+/* After the last receipt, or in a dry run: closes the gaps that are filled. */
+int send_fill_finish(struct send_run *r);
+/* Prints the lines or JSON members of the summary. */
+void send_fill_print(const struct send_run *r);
+void send_fill_close(struct send_fill *p);
+
 /* --- send_summary.c --- */
+/* Prints the whole summary of a dry run of --replace or --fill. */
+void send_summary_plan(const struct send_run *r);
 /* Prints the results. rc is the reason that ended the run early, or 0. Returns the exit code. */
 int send_summary(struct send_run *r, int rc);
 

@@ -464,7 +464,7 @@ static int file_check(struct check *c)
     if (rc == 0 && has_enough(c) && !send_is_interrupted() && unpack_ends_with_deleted(&e->unpack))
         rc = text_fail(e->error, sizeof e->error, -EILSEQ, "%s", e->unpack.error);
     send_file_checked(e);
-    if (rc == 0 && !has_enough(c) && c->watcher != NULL)
+    if (rc == 0 && !has_enough(c) && c->watcher != NULL && c->watcher->on_file_end != NULL)
         c->watcher->on_file_end(c->watcher->arg, e);
     return rc;
 }

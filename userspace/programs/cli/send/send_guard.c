@@ -27,6 +27,8 @@
 
 #define RETRY_NS (30 * NS_PER_S) /* after a failed attempt to save records while rows are sent */
 
+#define COPY_SAMPLES_MIN 3u /* fewer trades prove no copy */
+
 struct guard {
     struct send_run *run;
     struct reading reading;
@@ -34,6 +36,7 @@ struct guard {
     size_t suffix_bytes; /* that a generation adds to an id */
     bool is_named;       /* the file's name may have given its symbol or day */
     bool is_of_exchange; /* its trades are matched one by one (docs/design/trades.md) */
+    bool has_warned;     /* that other sources cannot be searched */
     int rc;              /* of the first failure */
     sluice_v1_LoadQuestion question;
     sluice_v1_LoadAnswer answer;
@@ -249,6 +252,8 @@ static bool other_load_take(struct guard *g, const sluice_v1_Load *load)
         return false;
     if (is_superseded(g, load) || !is_visible(g, load))
         return false;
+    if (kinship == KIN_OTHER_SOURCE && o->keeps_both)
+        return false;
     /* A replay is a copy on purpose, and so is a command that differs only in its --source. */
     if (kinship == KIN_OTHER_SOURCE && o->source != NULL && !o->replaces &&
         (o->now || load->options == send_meaning_digest(&g->run->events, load->source))) {
@@ -310,7 +315,7 @@ static void recorded_refuse(struct guard *g, const sluice_v1_Load *load)
                g->run->options->files[g->file], cli_time(time, load->run), load->source,
                (uintmax_t)load->first_epoch, (uintmax_t)load->first,
                reading_kinship(&g->reading, load) == KIN_OTHER_SOURCE
-                   ? ". To have it in both sources, send a copy with another file name"
+                   ? ". To have it in both sources, add --keep-both"
                    : "");
 }
 
@@ -392,6 +397,42 @@ static int cluster_question(struct guard *g)
     return send_is_interrupted() ? SEND_INTERRUPTED : send_compare_fail(g->run, e);
 }
 
+/* Refuses a file whose trades another source has. Returns 0 or an exit code. */
+static int copy_judge(struct guard *g)
+{
+    struct send_load *l = g->run->load;
+    const struct send_options *o = l->options;
+    sluice_v1_LoadAnswer *a = &g->answer;
+
+    if (o->keeps_both || o->now || !l->can_compare || g->reading.trades.n < COPY_SAMPLES_MIN)
+        return 0;
+    reading_trade_samples(&g->reading, &g->question);
+    g->question.seeks_copy = true;
+    const int e = trade_check_ask_loads(l->via, g->reading.load.source, &g->question, a);
+
+    g->question.seeks_copy = false;
+    if (e < 0 && e != -EINVAL && e != -EACCES)
+        return send_is_interrupted() ? SEND_INTERRUPTED : send_compare_fail(g->run, e);
+    if (e == 0 && a->unsearched[0] != '\0' && !g->has_warned)
+        send_error(0,
+                   "%s: warning: cannot check whether another source has these trades: %s. "
+                   "--keep-both skips the check",
+                   o->files[g->file], a->unsearched);
+    g->has_warned |= e == 0 && a->unsearched[0] != '\0';
+    if (e < 0 || a->copy_source[0] == '\0')
+        return 0;
+    utf8_make_plain(a->copy_source);
+    g->run->check_failed = g->run->events.unpack.is_file;
+    send_error(0,
+               "%s: the source \"%s\" has these trades already, so the load stops before it "
+               "stores a second copy. To keep both, add --keep-both. To store only the rows that "
+               "this source lacks, run%s:",
+               o->files[g->file], a->copy_source,
+               send_files_have_pipe(o) ? " this with a file in place of the pipe" : "");
+    send_load_print_fill(l, a->copy_source);
+    return SEND_BAD_INPUT;
+}
+
 static void file_judge(struct guard *g)
 {
     struct send_load *l = g->run->load;
@@ -422,6 +463,8 @@ static void file_judge(struct guard *g)
             file->spans = g->reading.spans;
             g->reading.span = NULL;
         }
+        if (other == NULL && !l->has_other_reading)
+            g->rc = copy_judge(g);
     }
     if (fd >= 0)
         close(fd);

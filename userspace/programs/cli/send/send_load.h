@@ -160,13 +160,15 @@ bool send_load_flush(struct send_load *l, uint64_t patience_ms, bool is_last);
 /* For qsort(): by run, source and part. */
 int send_load_range_compare(const void *left, const void *right);
 
-/* --- send_load_print.c; all but the first three accept NULL --- */
+/* --- send_load_print.c; all but the first four accept NULL --- */
 /* Returns, for free(), the other loads of the run's files that are visible. */
 struct load_range *send_load_other_readings(const struct send_load *l, size_t *ret_n);
 /* Prints on stderr the command that adds a withdrawal with a scope. */
 void send_load_print_withdrawal(const struct send_load *l, const sluice_v1_Withdrawal *w);
 /* Prints on stderr this run's command without --replace. */
 void send_load_print_plain(const struct send_load *l);
+/* Prints on stderr the command that fills a source from this run's files. */
+void send_load_print_fill(const struct send_load *l, const char *source);
 /* The lines or members of the summary. */
 void send_load_print(const struct send_load *l);
 void send_load_print_json(const struct send_load *l);

@@ -181,8 +181,9 @@ static bool is_option(const char *word, const char *option)
     return strncmp(word, option, strlen(option)) == 0;
 }
 
-/* Prints this run's command without a generation, and with is_plain also without --replace. */
-static void words_print(FILE *out, const struct send_options *o, bool is_plain)
+/* Prints this run's command without a generation, and with is_plain also without --replace.
+ * `dropped` is a further option with a value, or NULL. */
+static void words_print(FILE *out, const struct send_options *o, bool is_plain, const char *dropped)
 {
     fputs("sluice send", out);
     for (unsigned i = o->from == SEND_FROM_FILES ? 0 : 1; i < o->files_n; i++) {
@@ -194,7 +195,7 @@ static void words_print(FILE *out, const struct send_options *o, bool is_plain)
 
         if (is_plain && is_option(word, "--replace"))
             continue;
-        if (is_option(word, "--generation") ||
+        if (is_option(word, "--generation") || (dropped != NULL && is_option(word, dropped)) ||
             (is_plain && (is_option(word, "--socket") || is_option(word, "--config")))) {
             i += strchr(word, '=') == NULL;
         } else if (i + 1 < o->words_n || strcmp(word, "--") != 0) {
@@ -207,7 +208,16 @@ static void words_print(FILE *out, const struct send_options *o, bool is_plain)
 void send_load_print_plain(const struct send_load *l)
 {
     fputs("  ", stderr);
-    words_print(stderr, l->options, true);
+    words_print(stderr, l->options, true, NULL);
+    fputc('\n', stderr);
+}
+
+void send_load_print_fill(const struct send_load *l, const char *source)
+{
+    fputs("  ", stderr);
+    words_print(stderr, l->options, true, "--source");
+    fputs(" --fill ", stderr);
+    send_word_print(stderr, source);
     fputc('\n', stderr);
 }
 
@@ -217,7 +227,7 @@ static void send_print(FILE *out, const struct send_load *l)
 {
     const struct send_options *o = l->options;
 
-    words_print(out, o, false);
+    words_print(out, o, false, NULL);
     fprintf(out, "%s%s", o->from_line > 1 ? " --from-line 1" : "",
             o->count > 0 && o->files_n > 0 ? " --count 0" : "");
     if (can_replace(l))

@@ -192,15 +192,3 @@ void send_replace_print(const struct send_run *r)
                (uintmax_t)p->missing, p->rows.contents.n, (uintmax_t)p->plan.events, p->plan.n,
                r->options->only_plans ? " (dry run: " UNCHANGED ")" : "");
 }
-
-void send_replace_print_plan(const struct send_run *r)
-{
-    char warnings[CSV_NOTICE_JSON_BYTES];
-
-    csv_notice_json_put(warnings, sizeof warnings, r->events.notices_said);
-    if (r->options->json_summary)
-        putchar('{');
-    send_replace_print(r);
-    if (r->options->json_summary)
-        printf("%s}\n", warnings);
-}

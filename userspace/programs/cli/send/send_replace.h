@@ -91,7 +91,11 @@ int send_replace_pass_begin(struct send_run *r);
 void send_replace_compare_fini(struct send_replace *p);
 
 /* --- send_replace_plan.c --- */
-/* Connects the plan to the node that an option names, or else to the one that takes the events. */
+/* Connects a plan to the node that an option names, or else to the socket of the one that takes the
+ * events. The plan borrows *admin, which this fills, and the socket. */
+int send_admin_begin(struct send_run *r, struct stale_plan *plan, struct cli_options *admin,
+                     const char *socket);
+/* The same for the replacement's plan. */
 int send_replace_admin_begin(struct send_run *r);
 int send_replace_plan(struct send_run *r);
 

@@ -70,29 +70,37 @@ static void kept_warn(struct send_run *r, const struct load_range *noted, size_t
     (void)stale_suggest_kept(&p->plan, &w);
 }
 
-int send_replace_admin_begin(struct send_run *r)
+int send_admin_begin(struct send_run *r, struct stale_plan *plan, struct cli_options *admin,
+                     const char *socket)
 {
     const struct send_options *o = r->options;
-    struct send_replace *p = r->replace;
     uint8_t cluster[16] = { 0 };
 
-    p->plan.admin = &p->admin;
+    plan->admin = admin;
+    *admin = o->admin;
+    if (admin->profile != NULL)
+        admin->tls = o->tls;
+    else if (cli_names_no_node(admin) && socket[0] != '\0')
+        admin->socket = socket;
+    (void)send_tcp_cluster_id(r->tcp, cluster);
+    const int rc = stale_begin(plan, cluster);
+
+    return rc == CLI_OK ? 0
+                        : send_error(send_replace_exit(rc),
+                                     "%s needs an admin's access to this cluster: see --profile, "
+                                     "--socket and --config",
+                                     o->replaces ? "hiding the earlier rows" : "--fill");
+}
+
+int send_replace_admin_begin(struct send_run *r)
+{
+    struct send_replace *p = r->replace;
+
     p->plan.rows = &p->rows;
     p->plan.is_by_series = p->list.is_by_series;
     p->plan.suggest = on_suggestion;
     p->plan.arg = r;
-    p->admin = o->admin;
-    if (p->admin.profile != NULL)
-        p->admin.tls = o->tls;
-    else if (cli_names_no_node(&p->admin) && p->socket[0] != '\0')
-        p->admin.socket = p->socket;
-    (void)send_tcp_cluster_id(r->tcp, cluster);
-    const int rc = stale_begin(&p->plan, cluster);
-
-    return rc == CLI_OK ? 0
-                        : send_error(send_replace_exit(rc),
-                                     "hiding the earlier rows needs an admin's access to this "
-                                     "cluster: see --profile, --socket and --config");
+    return send_admin_begin(r, &p->plan, &p->admin, p->socket);
 }
 
 /* Once half of the list of withdrawals is used, says how this job can do with fewer. */

@@ -56,7 +56,7 @@ static void state_folder(char ret[PATH_MAX], const char *name)
 
 void send_resume_init(struct send_resume *s, const struct send_options *o)
 {
-    if (!o->recognises || o->replaces || o->from_line != 0 || o->count != 0)
+    if (!o->recognises || o->replaces || o->fill != NULL || o->from_line != 0 || o->count != 0)
         return;
     state_folder(s->folder, "send");
     state_remove_old(s->folder, NOTE_AGE_S_MAX); /* of runs that nobody has finished */

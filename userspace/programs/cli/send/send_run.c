@@ -104,6 +104,9 @@ static int event_read(struct send_run *r)
     if (!there && r->udp)
         udp_tend(r);
     int rc = send_events_next(&r->events, r->batch);
+
+    while (rc > 0 && send_fill_drops(r))
+        rc = send_is_interrupted() ? -ECANCELED : send_events_next(&r->events, r->batch);
     const uint64_t waited_ns = there ? 0 : clock_monotonic_ns() - begun_ns;
 
     r->idle_ns += waited_ns;

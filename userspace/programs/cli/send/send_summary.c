@@ -140,6 +140,23 @@ static void files_print(const struct send_run *r, const struct send_totals *t)
         printf("  (--skip-bad goes on after a bad line, and --rejects FILE also keeps it)\n");
 }
 
+static void plan_print(const struct send_run *r)
+{
+    (r->fill != NULL ? send_fill_print : send_replace_print)(r);
+}
+
+void send_summary_plan(const struct send_run *r)
+{
+    char warnings[CSV_NOTICE_JSON_BYTES];
+
+    csv_notice_json_put(warnings, sizeof warnings, r->events.notices_said);
+    if (r->options->json_summary)
+        putchar('{');
+    plan_print(r);
+    if (r->options->json_summary)
+        printf("%s}\n", warnings);
+}
+
 static void summary_json(const struct send_run *r, const struct send_totals *t, double s)
 {
     const char *comma = "";
@@ -177,9 +194,9 @@ static void summary_json(const struct send_run *r, const struct send_totals *t, 
                ",\"filtered\":%" PRIu64 ",\"footers\":%" PRIu64,
                r->events.files, r->sent_before, left_out(r, t), r->events.filtered,
                r->events.footers);
-    if (r->replace != NULL) {
+    if (r->replace != NULL || r->fill != NULL) {
         putchar(',');
-        send_replace_print(r);
+        plan_print(r);
     }
     send_load_print_json(r->load);
     csv_notice_json_put(warnings, sizeof warnings, r->events.notices_said);
@@ -254,9 +271,9 @@ static void summary_text(const struct send_run *r, const struct send_totals *t, 
                (double)histogram_percentile(&t->latency_ns, 990) / 1e6,
                (double)histogram_percentile(&t->latency_ns, 999) / 1e6,
                (double)t->latency_ns.max / 1e6);
-    if (r->replace != NULL)
-        send_replace_print(r);
-    else
+    if (r->replace != NULL || r->fill != NULL)
+        plan_print(r);
+    if (r->replace == NULL)
         send_load_print(r->load);
 }
 
@@ -284,7 +301,7 @@ int send_summary(struct send_run *r, int rc)
         failure_print(r, &t);
     if (r->events.form.ambiguous)
         send_scaled_say(&r->events, &t);
-    else if (!is_whole(r, &t) && !r->failed && r->replace == NULL &&
+    else if (!is_whole(r, &t) && !r->failed && r->replace == NULL && r->fill == NULL &&
              !send_load_is_refused(r->load) && t.by_reason[sluice_v1_Reason_WITHDRAWN] == 0)
         rest_print(r, &t);
     missing_ids_print(r, &t);

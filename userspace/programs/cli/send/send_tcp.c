@@ -347,7 +347,7 @@ int send_tcp_open(struct send_tcp **ret, const struct send_options *o)
     }
     t->options = o;
     t->totals.lost_place = UINT64_MAX;
-    t->history = o->history || o->recognises || o->replaces;
+    t->history = o->history || o->recognises || o->replaces || o->fill != NULL;
     t->first_missing = UINT64_MAX;
     TAILQ_INIT(&t->in_flight);
     pthread_mutex_init(&t->mutex, NULL);

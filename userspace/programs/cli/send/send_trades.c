@@ -19,7 +19,7 @@ static void member_begin(struct send_events *e, struct trade_check *c)
     const struct trade_format *k = trade_format_find(e->mapping_name);
     const char *source = send_is_bitmex(e) ? "bitmex" : e->options->source;
 
-    if (k == NULL)
+    if (k == NULL || e->options->fill != NULL) /* a fill pairs the trades by itself */
         return;
     const struct trade_exchange *exchange = trade_exchange_of_format(k->number);
     const unsigned columns = mapper_columns(e->mapped->mapper);

@@ -171,6 +171,7 @@ void reader_search_in(struct reader *r, struct tasks *tasks, const struct reader
 {
     if (r->search != NULL) {
         r->search->task.all = tasks;
+        r->search->loads.may_read = (r->who.roles & ROLE_READER) != 0;
         r->search->local_config = r->who.is_local ? c->node_config : NULL;
         r->search->trades.node = (struct trade_node){ .parts = c->parts,
                                                       .cluster = c->cluster,
