@@ -117,6 +117,11 @@ class Feed(Load):
         return Counter((e["symbol"], e.get("price", e.get("bidPrice")), e.get("size", e.get("askSize")))
                        for e in map(json.loads, lines))
 
+    def is_covered(self, ticks: list[Tick]) -> bool:
+        times = [time.strftime("%FT%TZ", time.gmtime(t.ns // S)) for t in (ticks[0], ticks[-1])]
+        return self.node.cli("coverage", "--source", self.name, "--from", times[0], "--to", times[1],
+                             code=None).returncode == 0
+
 
 def values(ticks: list[Tick]) -> Counter[tuple[str, int, int]]:
     return Counter((t.symbol, t.price, t.size) for t in ticks)
@@ -138,9 +143,9 @@ def test_a_fill_adds_what_the_gaps_lack_once(node: Node, vendor: str) -> None:
     feed, rows = Feed(node, ticks), VENDORS[vendor](ticks)
     before, planned = feed.has(), feed.fill(rows, "--dry-run")
     assert (planned["missing"], planned["gaps_closed"], planned["present"]) == (30, 2, 370)
-    assert feed.has() == before and len(feed.gaps()) == 2
+    assert feed.has() == before and len(feed.gaps()) == 2 and not feed.is_covered(ticks)
     assert feed.fill(rows)["accepted"] == 30
-    assert feed.has() == values(ticks) and feed.gaps() == []
+    assert feed.has() == values(ticks) and feed.gaps() == [] and feed.is_covered(ticks)
     assert feed.fill(rows)["sent"] == 0
 
 
@@ -151,8 +156,9 @@ def test_unknown_times_are_filled(node: Node, vendor: str, tracked: bool) -> Non
     feed = Feed(node, ticks[50:150], (), tracked)
     if not tracked:
         feed.produce(ticks[250:350])
+    assert not feed.is_covered(ticks)
     feed.fill(VENDORS[vendor](ticks))
-    assert feed.has() == values(ticks)
+    assert feed.has() == values(ticks) and feed.is_covered(ticks)
 
 
 PARTS = {
@@ -171,7 +177,7 @@ def test_a_partial_file_leaves_the_gap_open(node: Node, part: str) -> None:
     feed, rows = Feed(node, ticks, (25,)), PARTS[part](ticks)
     summary = feed.fill(rows, code=1)
     assert summary["accepted"] == len(set(rows) & set(ticks[250:260])) and "stays" in summary["said"]
-    assert len(feed.gaps()) == 1
+    assert len(feed.gaps()) == 1 and not feed.is_covered(ticks)
     feed.node.cli("gaps", "accept", feed.producer)
     feed.fill(ticks)
     assert feed.has() == values(ticks) and feed.gaps() == []
@@ -232,7 +238,7 @@ def test_a_killed_fill_can_be_repeated(node: Node) -> None:
         if feed.disturbed(path, step) == 0:
             break
         assert feed.has() == values(ticks) or len(feed.gaps()) == 2
-    assert step > 5 and feed.has() == values(ticks) and feed.gaps() == []
+    assert step > 5 and feed.has() == values(ticks) and feed.gaps() == [] and feed.is_covered(ticks)
 
 
 # --- second copies ---------------------------------------------------------------------------------------------------

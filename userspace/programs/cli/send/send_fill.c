@@ -14,6 +14,7 @@
 #include "cli/send/send_replace.h"
 #include "store/gaps/gaps.h"
 #include "store/gaps/list.h"
+#include "store/gaps/loaded.h"
 #include "store/gaps/stream_name.h"
 #include "store/withdrawal_message.h"
 
@@ -201,7 +202,7 @@ bool send_fill_drops(struct send_run *r)
     return true;
 }
 
-/* --- gaps ------------------------------------------------------------------------------------- */
+/* --- gaps and spans --------------------------------------------------------------------------- */
 
 /* Returns NULL if the files fill the gap, "" if it is not theirs to fill, or else the cause. */
 static const char *gap_obstacle(struct send_fill *p, const sluice_v1_GapEntry *e, char text[200])
@@ -269,6 +270,36 @@ static int gap_close(struct send_run *r, sluice_v1_GapEntry *e)
     return rc;
 }
 
+/* Records the files' times as loaded, for the series that they have from end to end. */
+static int spans_save(struct send_run *r)
+{
+    struct send_fill *p = r->fill;
+    const struct fill *f = &p->fill;
+    sluice_v1_LoadSpan *span = p->question.spans;
+    int e = 0;
+
+    p->question =
+        (sluice_v1_LoadQuestion){ .spans_count = 1,
+                                  .spans[0] = { .is_finished = true, .needs_feed = true } };
+    strcpy(span->source, r->options->fill);
+    for (const struct fill_series *s = f->series.at; s < f->series.at + f->series.n; s++) {
+        const struct loaded_key key = loaded_key_of(s->type, s->symbol, strlen(s->symbol));
+
+        if (s->is_filled && !s->is_cut)
+            loaded_add_series(span, &key);
+    }
+    for (size_t i = 0; e == 0 && span->series != 0 && i < f->files.n; i++) {
+        const struct fill_range file = f->files.at[i];
+
+        span->from_ns = (uint64_t)(i == 0 ? MAX(MIN(file.from, f->reach.from), 0) : file.from);
+        span->to_ns = (uint64_t)(i + 1 == f->files.n ? MAX(file.to, f->reach.to) : file.to);
+        e = trade_check_ask_loads(r->load->via, span->source, &p->question, &p->answer);
+    }
+    return e < 0 ? send_error(SEND_SOME_REFUSED, "the fill cannot be recorded: %s",
+                              r->load->via->error)
+                 : 0;
+}
+
 int send_fill_finish(struct send_run *r)
 {
     static struct send_totals t; /* too large for the stack, and there is one run */
@@ -283,6 +314,8 @@ int send_fill_finish(struct send_run *r)
                                              "the cause, and run the command again");
     for (size_t i = 0; rc == 0 && i < p->gaps.n; i++)
         rc = send_replace_exit(gap_close(r, &p->gaps.at[i]));
+    if (rc == 0 && !r->options->only_plans)
+        rc = spans_save(r);
     if (rc == 0 && p->open > 0)
         return send_error(SEND_SOME_REFUSED,
                           "give all of the vendor's files to one command. If a gap lacks nothing "
