@@ -92,6 +92,9 @@ WAYS = [
     Way("sluice backup"),
     Way("sluice restore", before="rm -rf before"),
     Way("sluice query"),
+    Way("sluice coverage"),
+    Way("sluice coverage --symbol", codes=(0, 1)),  # yesterday passes if the market was closed
+    Way("sluice coverage --from", codes=(1,), says="not complete"),
     Way("sluice sql", codes=(4,), says="no http.listen"),  # tests/ecosystem/sql_cases.py runs them with DuckDB
     Way("sluice index"),
     Way("sluice log"),

@@ -181,6 +181,20 @@ def test_watched(node: Node) -> None:
                   "--session", "regular", code=0) == ["complete"]
 
 
+def test_producer(node: Node) -> None:
+    """a client watches its source without a setting, and the time between two of them is unknown"""
+    edges = []
+    for _ in range(2):
+        with sluice.Client(f"127.0.0.1:{node.port}") as client:
+            for price in 1, 2, 3:
+                edges.append(datetime.now(timezone.utc).isoformat())
+                client.send({"type": "trade", "symbol": "L", "timestamp": edges[-1], "price": price, "size": 1},
+                            source="live")
+    words = "--group-by", "source", "--from", edges[1], "--to"
+    assert states(node, "live", *words, edges[2]) == ["complete"]
+    assert states(node, "live", *words, edges[5], code=1) == ["not-watched"]
+
+
 def test_python(node: Node) -> None:
     with sluice.Client(f"127.0.0.1:{node.port}", f"http://{node.keys['http.listen']}") as client:
         client.send(trades("P Q", [0]), source="python", history=True)

@@ -436,6 +436,8 @@ def test_loads(commit: str, has_checkpoint: bool) -> None:
     send = "send", os.path.join(home, "day.csv"), "--address", "%s:%d" % (node.host, node.port), "--time-zone"
     expect(b"another reading" in node.cli(*send, "Asia/Tokyo", code=4).stderr, "the refusal")
     holds(node, expected)
+    day = node.json("coverage", "--symbol", "ACME", "--time-zone", "UTC")
+    expect_equal(day["state"], "unknown" if commit in ("format-loads", "release-0.9") else "loaded", "the day")
     expect(b"duplicates  1" in node.cli(*send, "UTC", "--round", "8").stdout, "the same reading")
 
 
