@@ -1,9 +1,11 @@
 """test_fill.py - `sluice send --fill` adds exactly what a feed lacks, and a second copy of its trades stops
 (docs/design/coverage.md#filling). A run watches only while it lives, so only live_day() is known beside its gaps."""
+import contextlib
 import itertools
 import json
 import pathlib
 import random
+import subprocess
 import time
 from collections import Counter
 from dataclasses import dataclass, replace
@@ -239,6 +241,21 @@ def test_a_killed_fill_can_be_repeated(node: Node) -> None:
             break
         assert feed.has() == values(ticks) or len(feed.gaps()) == 2
     assert step > 5 and feed.has() == values(ticks) and feed.gaps() == [] and feed.is_covered(ticks)
+
+
+def test_a_slow_response_is_awaited_even_after_the_last_receipt(node: Node) -> None:
+    def hold(process: subprocess.Popen) -> None:
+        held.append(process)
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            process.wait(0.15)  # the sender asks itself meanwhile whether to give up
+
+    ticks, held = day(), list[subprocess.Popen]()
+    feed = Feed(node, ticks, ())
+    for step in itertools.count(1):
+        assert feed.disturbed(table(ticks), step, fault=hold) == 0
+        if len(held) < step:
+            break
+    assert step > 5
 
 
 # --- second copies ---------------------------------------------------------------------------------------------------

@@ -240,7 +240,7 @@ bool send_tcp_is_outlasting(struct send_tcp *t)
 {
     const struct send_options *o = t->options;
 
-    if (!o->outlasts || t->input_fd == NULL)
+    if (!o->outlasts || t->input_fd == NULL || t->client == NULL)
         return false;
     if (t->closed_ns == 0 && poll(&(struct pollfd){ *t->input_fd, POLLRDHUP, 0 }, 1, 0) > 0)
         t->closed_ns = clock_monotonic_ns();
@@ -626,9 +626,10 @@ static bool check_gives_up(void *tcp, uint64_t waited_ms)
 {
     struct send_tcp *t = tcp;
     const struct send_options *o = t->options;
-    bool connected; /* is_lost() sees no silence while no batch waits */
-    const bool answers =
-        !is_lost(t, &connected) && connected && t->check.fault != FAULT_KIND(REGION_UNCONFIRMED);
+    bool connected = true;                      /* is_lost() sees no silence while no batch waits */
+    const bool is_finished = t->client == NULL; /* some questions follow the last receipt */
+    const bool answers = (is_finished || !is_lost(t, &connected)) && connected &&
+                         t->check.fault != FAULT_KIND(REGION_UNCONFIRMED);
     const bool is_behind = answers && t->check.fault == FAULT_KIND(NODE_BEHIND);
     const bool may_search = answers && !is_behind;
     const double waited_s = (double)waited_ms / 1000;
