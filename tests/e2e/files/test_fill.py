@@ -208,6 +208,45 @@ def test_cancelled_and_withdrawn_trades_stay_out(node: Node) -> None:
     assert feed.fill(rows)["sent"] == 0
 
 
+def test_a_withdrawn_fill_opens_its_gaps_until_a_generation_fills_them(node: Node) -> None:
+    ticks = day()
+    feed = Feed(node, ticks)
+    before, wrong = feed.has(), [replace(t, size=999) if n == 113 else t for n, t in enumerate(ticks)]
+    node.cli(*feed.fill(wrong)["withdraw"][0]["command"].split()[1:], "--yes")
+    assert feed.has() == before and len(feed.gaps()) == 2
+    assert "--generation" in feed.fill(ticks, code=1)["said"] and feed.has() == before and len(feed.gaps()) == 2
+    assert feed.fill(ticks, "--generation", "2")["accepted"] == 30
+    assert feed.has() == values(ticks) and feed.gaps() == [] and feed.is_covered(ticks)
+    assert feed.fill(ticks)["sent"] == 0
+
+
+@pytest.mark.parametrize("vendor", ["same", "no ids"])
+def test_overlapping_files_add_each_row_once(node: Node, vendor: str) -> None:
+    ticks = day()
+    feed, rows = Feed(node, ticks), VENDORS[vendor](ticks)
+    summary = feed.fill(rows[:201], feed.file(table(rows[101:])))
+    assert (summary["sent"], summary["present"]) == (30, 370) and feed.has() == values(ticks) and feed.gaps() == []
+
+
+def test_repeated_rows_that_may_be_trades_change_nothing(node: Node) -> None:
+    ticks = day()
+    feed, rows = Feed(node, ticks), VENDORS["no ids"](ticks)
+    before = feed.has()
+    assert "have one twice" in feed.fill(ticks[:201] + ticks[101:], code=4)["said"]
+    parts = rows[:115], feed.file(table(rows[114:]))
+    assert "--overlap" in feed.fill(*parts, code=4)["said"] and feed.has() == before
+    feed.fill(*parts, "--overlap")
+    assert feed.has() == values(ticks)
+
+
+def test_a_gap_stays_if_the_vendor_lacks_a_part_of_it(node: Node) -> None:
+    ticks = shifted(day(), 0, symbol=f"S{next(numbers)}")
+    feed = Feed(node, ticks)
+    assert "skip numbers" in feed.fill(ticks[:115] + ticks[127:], code=1)["said"] and len(feed.gaps()) == 1
+    feed.fill(ticks)
+    assert feed.has() == values(ticks) and feed.gaps() == []
+
+
 def repetitive(ticks: list[Tick]) -> list[Tick]:
     return [replace(t, symbol=ticks[0].symbol, price=5, size=5) if 100 < n < 120 else t for n, t in enumerate(ticks)]
 

@@ -18,7 +18,7 @@
 #define EACH(x, list) for (typeof(&*(list).at) x = (list).at; x < (list).at + (list).n; x++)
 
 enum state { OPEN, COPY, SAME_ID, PAIRED, VOID, ADDED };
-enum key { BY_TIME, BY_NAME, BY_ID_AND_VALUE, BY_VENUE_AND_VALUE, BY_VALUE, BY_ID };
+enum key { BY_TIME, BY_NAME, BY_ID_AND_VALUE, BY_VENUE_AND_VALUE, BY_VALUE, BY_ID, BY_NUMBER };
 enum window { ANY_SKEW, SKEW, WIDE_SKEW, LONE /* pairs nothing, and measures the skew */ };
 
 /* A cancel or a correction. Its mark has the id of its trade. */
@@ -28,6 +28,13 @@ struct fill_amendment {
     bool is_cancel, is_alias;
     size_t previous; /* with this id, as in fill.amended */
     struct fill_mark *trade[FILL_HIDDEN];
+};
+
+/* A time of the files in which a series stays incomplete. */
+struct fill_lack {
+    struct fill_mark from;
+    int64_t to_ns;
+    const char *cause;
 };
 
 struct fill_sample {
@@ -101,11 +108,33 @@ static uint64_t name_of(const struct row_fields *e)
     return row_stem_name(e) ?: row_digest_make(e).name;
 }
 
+static uint32_t value_of(const struct row_fields *e)
+{
+    const struct row_values v = row_values_read(e);
+
+    return (uint32_t)XXH3_64bits_withSeed((uint64_t[]){ v.prices, v.size, v.ask_size },
+                                          3 * sizeof(uint64_t), cover_series_key(e));
+}
+
+/* A name alone may be that of several rows, as where each file numbers its own. */
+static uint64_t row_key(uint64_t name, int64_t ns, uint32_t value)
+{
+    return XXH3_64bits_withSeed((uint64_t[]){ (uint64_t)ns, value }, 2 * sizeof(uint64_t), name);
+}
+
+/* Consecutive numbers get consecutive digests. */
 static uint64_t id_of(struct trade_field id, uint64_t series)
 {
-    const bool is_none = id.at == NULL || id.n == 0 || (id.n == 1 && *id.at == '0');
+    uint64_t number = 0;
+    size_t n = 0;
 
-    return is_none ? 0 : XXH3_64bits_withSeed(id.at, id.n, series);
+    if (id.at == NULL)
+        return 0;
+    for (; n < MIN(id.n, 19) && id.at[n] >= '0' && id.at[n] <= '9'; n++)
+        number = number * 10 + (id.at[n] - '0');
+    if (n < id.n || (n > 1 && id.at[0] == '0'))
+        return XXH3_64bits_withSeed(id.at, id.n, series);
+    return number == 0 ? 0 : XXH3_64bits_withSeed("", 0, series) + number;
 }
 
 static void amendment_add(struct fill *f, struct fill_amendment a, uint64_t id)
@@ -142,19 +171,16 @@ void fill_add(struct fill *f, enum fill_side side, const struct row_fields *e)
         return;
     if (is_trade)
         (void)trade_fields_read(&t, e->event.at, e->event.n);
-    const struct row_values v = row_values_read(e);
     const struct trade_field venue = t.trade[sluice_v1_Trade_venue_tag];
     const uint64_t cancels = id_of(t.trade[sluice_v1_Trade_cancels_tag], key);
     const uint64_t amends = cancels ?: id_of(t.trade[sluice_v1_Trade_corrects_tag], key);
-    const struct fill_mark m = {
-        .ns = time_of(e),
-        .name = name_of(e),
-        .id = id_of(t.trade[sluice_v1_Trade_trade_id_tag], key),
-        .value = (uint32_t)XXH3_64bits_withSeed((uint64_t[]){ v.prices, v.size, v.ask_size },
-                                                3 * sizeof(uint64_t), key),
-        .series = (*place - 1) % FILL_SERIES_MAX,
-        .venue = is_trade ? traits_venue(venue.at, venue.at ? venue.n : 0) : (uint8_t)row_variant(e)
-    };
+    const struct fill_mark m = { .ns = time_of(e),
+                                 .name = name_of(e),
+                                 .id = id_of(t.trade[sluice_v1_Trade_trade_id_tag], key),
+                                 .value = value_of(e),
+                                 .series = (*place - 1) % FILL_SERIES_MAX,
+                                 .venue = is_trade ? traits_venue(venue.at, venue.at ? venue.n : 0)
+                                                   : (uint8_t)row_variant(e) };
 
     if (amends == 0)
         FILL_PUSH(f->side[side], m);
@@ -177,6 +203,10 @@ void fill_add_row(struct fill *f, const struct row_fields *row, bool begins_file
 
 struct fill_range fill_rows_end(struct fill *f)
 {
+    EACH (file, f->files) {
+        *digest_map_add(&f->edges, (uint64_t)file->from) |= 1;
+        *digest_map_add(&f->edges, (uint64_t)file->to) |= 2;
+    }
     fill_ranges_join(&f->files, FILL_SKEW_NS);
     const struct fill_range all = { f->files.at[0].from, f->files.at[f->files.n - 1].to };
 
@@ -230,7 +260,7 @@ static void side_sort(struct fill *f, struct fill_marks *marks, enum key key)
     EACH (m, *marks) {
         const struct fill_mark taken = *m;
 
-        if (m->state != OPEN || ((key == BY_ID_AND_VALUE || key == BY_ID) && m->id == 0) ||
+        if (m->state != OPEN || ((key == BY_ID_AND_VALUE || key >= BY_ID) && m->id == 0) ||
             (key == BY_ID && !series_of(f, m)->is_by_id))
             continue;
         *m = marks->at[marks->sorted];
@@ -370,6 +400,16 @@ static void sides_pair(struct fill *f)
     pass(f, FILL_HIDDEN, BY_NAME, ANY_SKEW, VOID);
     pass(f, FILL_HIDDEN, BY_ID, ANY_SKEW, VOID);
     pass(f, FILL_HIDDEN, BY_VALUE, WIDE_SKEW, VOID);
+    EACH (m, f->side[FILL_ROW]) {
+        if (m->state != VOID || !is_in_hole(f, m, 0))
+            continue;
+        if (f->adds_withdrawn)
+            m->state = OPEN;
+        else
+            FILL_PUSH(f->lacks, (struct fill_lack){ *m, m->ns,
+                                                    "rows in it are withdrawn. A new --generation "
+                                                    "adds them again" });
+    }
 }
 
 /* --- the plan --------------------------------------------------------------------------------- */
@@ -383,6 +423,59 @@ static bool doubt(struct fill *f, const struct fill_series *s, int64_t ns, const
              cli_time(time, (uint64_t)ns), cause);
     utf8_make_plain(f->error);
     return false;
+}
+
+/* Keeps one of the rows that several files have. Equal trades at a cut between two may be two. */
+static bool rows_merge(struct fill *f)
+{
+    struct fill_marks *rows = &f->side[FILL_ROW];
+
+    side_sort(f, rows, BY_NAME);
+    rows->n = 0;
+    for (size_t i = 0; i < rows->sorted; i++) {
+        const struct fill_mark *m = &rows->at[i];
+        const uint64_t *edges = digest_map_find(&f->edges, (uint64_t)m->ns);
+
+        if (!follows(rows, i, BY_NAME, 0))
+            rows->at[rows->n++] = *m;
+        else if (!f->has_overlap && m->id == 0 && edges != NULL && *edges == 3 &&
+                 series_of(f, m)->type == sluice_v1_EventType_TRADE)
+            return doubt(f, series_of(f, m), m->ns,
+                         "one file ends with a row that begins another. If they are two trades, "
+                         "join the files. --overlap says that they are one");
+    }
+    return true;
+}
+
+/* Counts the trades that a side has twice. Where the rows' trade ids count up with few exceptions,
+ * those show that the vendor lacks trades, too. */
+static void ids_survey(struct fill *f, enum fill_side side)
+{
+    struct fill_marks *marks = &f->side[side];
+
+    side_sort(f, marks, BY_NUMBER);
+    EACH (s, f->series)
+        s->paired = s->unpaired = 0;
+    for (size_t i = 1; i < marks->sorted; i++) {
+        const struct fill_mark *m = &marks->at[i];
+        struct fill_series *s = series_of(f, m);
+
+        s->paired += m->id == m[-1].id + 1;
+        s->unpaired += m->id > m[-1].id + 1 && m->series == m[-1].series;
+        if (follows(marks, i, BY_ID_AND_VALUE, FILL_SKEW_NS) && m->venue == m[-1].venue) {
+            s->doubles[side]++;
+            s->double_ns = side == FILL_ROW ? m->ns : s->double_ns;
+        }
+    }
+    for (size_t i = 1; side == FILL_ROW && i < marks->sorted; i++) {
+        const struct fill_mark *m = &marks->at[i];
+        const struct fill_series *s = series_of(f, m);
+        const uint64_t next = m[-1].id + 1 + (digest_map_find(&f->amended, m[-1].id + 1) != NULL);
+
+        if (s->paired >= MOST * MOST * s->unpaired && m->series == m[-1].series && m->id > next)
+            FILL_PUSH(f->lacks, (struct fill_lack){ m[-1], m->ns,
+                                                    "the files' trade ids skip numbers in it" });
+    }
 }
 
 static bool is_paired(const struct fill_mark *m) { return m->state > OPEN && m->state < VOID; }
@@ -507,7 +600,7 @@ static void want(struct fill *f, struct fill_mark *m)
         s->added_time.from = m->ns;
     range_widen(&s->added_time, m->ns, m->ns);
     m->state = ADDED;
-    (void)digest_map_add(&f->wanted, m->name);
+    *digest_map_add(&f->wanted, row_key(m->name, m->ns, m->value)) = true;
 }
 
 static bool rows_choose(struct fill *f, bool is_exact)
@@ -524,6 +617,10 @@ static bool rows_choose(struct fill *f, bool is_exact)
             if (!s->is_by_id && !is_exact && !is_in_hole(f, m, 0))
                 return doubt(f, s, m->ns,
                              "the feed lacks one beside a gap, but also others far from any gap");
+            if (s->doubles[FILL_ROW] > MOST * s->doubles[FILL_EVENT])
+                return doubt(f, s, s->double_ns,
+                             "the files have one twice, with one trade id. Remove the repeated "
+                             "lines, or give overlapping downloads as separate files");
             want(f, m);
         }
         if (s->ambiguous_ns != 0 && !s->is_by_id)
@@ -586,6 +683,10 @@ bool fill_plan(struct fill *f)
     bool is_exact;
 
     fill_ranges_join(&f->holes, 0);
+    if (!rows_merge(f))
+        return false;
+    ids_survey(f, FILL_ROW);
+    ids_survey(f, FILL_EVENT);
     sides_pair(f);
     reaches_find(f);
     rows_void(f);
@@ -598,9 +699,12 @@ bool fill_plan(struct fill *f)
     return true;
 }
 
-bool fill_wants(const struct fill *f, const struct row_fields *row)
+bool fill_take(struct fill *f, const struct row_fields *row)
 {
-    return digest_map_find(&f->wanted, name_of(row)) != NULL;
+    uint64_t *is_due =
+        digest_map_find(&f->wanted, row_key(name_of(row), time_of(row), value_of(row)));
+
+    return is_due != NULL && *is_due && (*is_due)--;
 }
 
 bool fill_spans(const struct fill *f, const struct fill_series *s, struct fill_range time)
@@ -631,14 +735,27 @@ bool fill_has_proof(const struct fill *f, struct fill_range time, const bool *co
     return false;
 }
 
+const char *fill_lack(const struct fill *f, struct fill_range time, const bool *concerns)
+{
+    EACH (x, f->lacks) {
+        const struct fill_range skew = skew_of(f, &x->from);
+
+        if (concerns[x->from.series] && x->from.ns - skew.to <= time.to &&
+            x->to_ns - skew.from >= time.from)
+            return x->cause;
+    }
+    return NULL;
+}
+
 void fill_fini(struct fill *f)
 {
     void *const lists[] = { f->files.at,   f->breaks.at,     f->holes.at,  f->series.at,
                             f->samples.at, f->amendments.at, f->proofs.at, f->side[0].at,
-                            f->side[1].at, f->side[2].at };
+                            f->side[1].at, f->side[2].at,    f->lacks.at };
 
     for (size_t i = 0; i < sizeof lists / sizeof *lists; i++)
         free(lists[i]);
+    digest_map_fini(&f->edges);
     digest_map_fini(&f->places);
     digest_map_fini(&f->amended);
     digest_map_fini(&f->wanted);

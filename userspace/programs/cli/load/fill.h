@@ -66,6 +66,8 @@ struct fill_series {
     struct fill_range reach; /* of its rows, by the feed's clock */
     uint64_t paired, unpaired, outside; /* counts of the current step */
     int64_t ambiguous_ns, stray_ns;     /* times in doubt unless is_by_id, or 0 */
+    uint64_t doubles[FILL_HIDDEN];      /* trades that a side has twice, with one trade id */
+    int64_t double_ns;                  /* of such a row */
     uint64_t added;
     struct fill_range added_time;
 };
@@ -74,7 +76,10 @@ struct fill {
     struct fill_ranges files;  /* their times; after fill_rows_end() they are joined */
     struct fill_ranges breaks; /* between them */
     struct fill_ranges holes;
-    bool is_watched; /* at some of the files' time */
+    bool is_watched;         /* at some of the files' time */
+    bool has_overlap;        /* the user says that equal rows at a cut between two files are one */
+    bool adds_withdrawn;     /* in the holes */
+    struct digest_map edges; /* by time: 1 if a file begins there, plus 2 if one ends */
 
     FILL_LIST(struct fill_series) series;
     struct digest_map places; /* of the series, counted from 1 */
@@ -88,8 +93,9 @@ struct fill {
     bool has_twins;            /* a row has a partner with another event id */
     bool has_partner[256];     /* by the venues of rows */
 
-    struct digest_map wanted; /* has the names of the rows to send */
+    struct digest_map wanted; /* the rows to send: 1, or 0 once they are taken */
     struct fill_marks proofs; /* the rows that this fill or an earlier one brings, by time */
+    FILL_LIST(struct fill_lack) lacks;
     uint64_t present, voided, ignored, surplus; /* rows that are not sent */
     char error[400];
 };
@@ -106,11 +112,14 @@ struct fill_range fill_rows_end(struct fill *f);
 void fill_add(struct fill *f, enum fill_side side, const struct row_fields *event);
 /* Returns false, with f->error, if the rows that the feed lacks cannot be told. */
 bool fill_plan(struct fill *f);
-bool fill_wants(const struct fill *f, const struct row_fields *row);
+/* Is the row to be sent? Only once, even if several files have it. */
+bool fill_take(struct fill *f, const struct row_fields *row);
 /* Do the files have all rows of the series in this time of the feed? */
 bool fill_spans(const struct fill *f, const struct fill_series *s, struct fill_range time);
 /* Does a proof lie in this time of the feed, and in a series whose `concerns` is true? */
 bool fill_has_proof(const struct fill *f, struct fill_range time, const bool *concerns);
+/* Returns why such a series lacks events in this time even after the fill, or NULL. */
+const char *fill_lack(const struct fill *f, struct fill_range time, const bool *concerns);
 void fill_fini(struct fill *f);
 
 #endif

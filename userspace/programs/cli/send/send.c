@@ -413,10 +413,10 @@ static int replace_check(struct send_options *o, const struct cli_options *commo
             "--fill names the rows' source, and takes no --source, --replace or --keep-both");
     if (send_replace_obstacle(o) != NULL)
         return cli_usage("%s %s", name, send_replace_obstacle(o));
-    if (o->generation > 0 || o->from_line > 1 || o->count > 0)
-        return cli_usage("%s sends whole files and chooses their %s, so it takes no "
-                         "--generation, --from-line or --count",
-                         name, o->replaces ? "ids" : "rows");
+    if ((o->replaces && o->generation > 0) || o->from_line > 1 || o->count > 0)
+        return cli_usage("%s sends whole files and chooses their %s --from-line or --count", name,
+                         o->replaces ? "ids, so it takes no --generation,"
+                                     : "rows, so it takes no");
     if (!names_node && !(common->profile_is_inherited && o->is_address_given)) {
         o->admin.profile = common->profile;
         o->admin.node = common->node;

@@ -160,6 +160,8 @@ static int plan_make(struct send_run *r)
     if (!r->load->can_compare)
         return send_error(SEND_SOME_REFUSED,
                           "the node takes no readers, so it cannot compare rows");
+    p->fill.has_overlap = r->options->overlaps;
+    p->fill.adds_withdrawn = r->options->generation > 0;
     p->time = fill_rows_end(&p->fill);
     strcpy(p->query.sources[p->query.sources_count++], source);
     int rc = node_ask(r);
@@ -196,7 +198,7 @@ bool send_fill_drops(struct send_run *r)
     struct row_fields f;
 
     if (r->fill == NULL || !row_fields_read(&f, b->event[b->n - 1], b->event_bytes[b->n - 1]) ||
-        fill_wants(&r->fill->fill, &f))
+        fill_take(&r->fill->fill, &f))
         return false;
     b->bytes -= b->event_bytes[--b->n];
     return true;
@@ -225,6 +227,7 @@ static const char *gap_obstacle(struct send_fill *p, const sluice_v1_GapEntry *e
             lacking = s;
     }
     const bool has_proof = fill_has_proof(f, time, concerns);
+    const char *lack = fill_lack(f, time, concerns);
 
     free(concerns);
     if (!has_rows || time.to <= f->reach.from || time.from >= f->reach.to)
@@ -234,7 +237,7 @@ static const char *gap_obstacle(struct send_fill *p, const sluice_v1_GapEntry *e
                                      : stream_name_has_any_source(e->producer)))
         return "it may lack events of other sources or streams, too";
     if (lacking == NULL)
-        return has_proof ? NULL : "the files have no further row in it";
+        return has_proof ? lack : "the files have no further row in it";
     withdrawal_put_type(type, lacking->type);
     snprintf(text, 200, "the files %s the feed's %s events of \"%s\"",
              lacking->has_rows ? "do not reach across it with" : "lack", type, lacking->symbol);

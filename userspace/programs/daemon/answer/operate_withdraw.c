@@ -16,6 +16,7 @@
 #include "net/trades/known_trades.h"
 #include "net/trades/trade_exchanges.h"
 #include "query/answer/answer.h"
+#include "store/gaps/gaps.h"
 #include "store/gaps/reopen.h"
 #include "store/gaps/stream_name.h"
 #include "store/withdrawal_message.h"
@@ -182,8 +183,7 @@ static int may_have_closed(const struct check *c, const sluice_v1_GapEntry *g)
     uint64_t until = 0, since = 0;
     int e;
 
-    if (g->accepted_by[0] != '\0' ||
-        (g->gap.unit != GAPS_BATCHES && !concerns_stream(w, g->producer)))
+    if (gaps_is_accepted(g) || (g->gap.unit != GAPS_BATCHES && !concerns_stream(w, g->producer)))
         return 0;
     e = parts_find_time(c->p->parts, q.last, g->closed_ns, &until)
             ?: parts_find_time(c->p->parts, q.last, g->closed_ns - REPORT_NS, &since);
