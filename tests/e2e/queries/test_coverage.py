@@ -18,7 +18,7 @@ import pytest
 
 from archive_rig import EAGER, freed
 from report_rig import commit, part, prune_all
-from sluice_node import ROOT, WORK, Node, free_port, stored, trade
+from sluice_node import ROOT, WORK, Node, free_port, stored, trade, wait_until
 
 sys.path.insert(0, os.path.join(ROOT, "userspace/python"))
 import sluice  # noqa: E402
@@ -131,6 +131,19 @@ def test_parts_of_a_day(node: Node) -> None:
     assert states(node, "hours", *days(0, 1), code=1) == ["not-watched"]
 
 
+def test_live_rows_do_not_stand_for_their_day(node: Node) -> None:
+    now = datetime.now(timezone.utc)
+    zone = "UTC" if 6 <= now.hour < 18 else "+12:00"  # the day does not end within the next hours
+    live, = trades("NOW", [0], [0])
+    earlier, later = ((now + timedelta(hours=h)).isoformat() for h in (-1, 1))
+    load(node, "live", [live | {"timestamp": now.isoformat()}])
+    load(node, "so-far", [live | {"timestamp": time} for time in (earlier, now.isoformat())], "--keep-both")
+    assert states(node, "live", "--from", earlier, "--to", now.isoformat(), "--time-zone", zone, code=1) == [
+        "not-watched"]
+    assert states(node, "so-far", "--from", earlier, "--to", now.isoformat(), "--time-zone", zone) == ["loaded"]
+    assert states(node, "so-far", "--from", earlier, "--to", later, "--time-zone", zone, code=1) == ["not-watched"]
+
+
 def test_unfinished(node: Node) -> None:
     """a load that lacks a row proves nothing, although a wide file seems to have every symbol"""
     load(node, "wide", trades(" ".join(f"S{n}" for n in range(3000)), [0]))
@@ -163,6 +176,41 @@ def test_replaced(node: Node) -> None:
     assert states(node, "fixed", *days(0, 1)) == ["loaded"]
     node.cli("withdraw", "add", "fixed", f"1-{first}", f"1-{node.status().applied_index}", "--yes")
     assert states(node, "fixed", *days(0, 1), code=1) == ["withdrawn"]
+
+
+def test_replaced_in_another_zone(node: Node) -> None:
+    """the time between the wrong rows and the right ones is no hole"""
+    path = Path(WORK, "zone.csv")
+    path.write_text("time,symbol,price,size\n2024-03-04 14:30:00,Z,1,1\n2024-03-04 15:30:00,Z,2,1\n")
+    send = "send", "--address", f"127.0.0.1:{node.port}", "--source", "zone", str(path), "--time-zone"
+    node.cli(*send, "Asia/Tokyo")
+    node.cli(*send, "UTC", "--replace")
+    assert states(node, "zone", *days(0, 1)) == ["loaded"]
+
+
+def test_producers(node: Node) -> None:
+    """one does not vouch for another that has left its source, nor for what the source has never had"""
+    def send(client: Any, source: str, symbol: str) -> str:
+        now = datetime.now(timezone.utc).isoformat()
+        client.send([{"id": now, "time": now, "symbol": symbol, "price": 1, "size": 1}], source=source)
+        return now
+
+    with sluice.Client(f"127.0.0.1:{node.port}") as stays:
+        send(stays, "own", "QUIET")
+        send(stays, "shared", "A")
+        with sluice.Client(f"127.0.0.1:{node.port}") as leaves:
+            send(leaves, "shared", "B")
+            first = send(stays, "shared", "A")
+            later = (datetime.fromisoformat(first) + timedelta(seconds=3)).isoformat()
+            wait_until(lambda: send(leaves, "shared", "B") > later, "the two overlap longer than at a restart")
+            both = "--from", first, "--to", send(leaves, "shared", "B")
+        one = "--from", send(stays, "shared", "A"), "--to", send(stays, "shared", "A")
+    for where in (), ("--dir", node.data):
+        assert set(states(node, "shared", *both, *where)) == {"complete"}
+        assert set(states(node, "shared", "--symbol", "B", *one, *where, code=1)) == {"not-watched"}
+        assert set(states(node, "own", "--symbol", "QUIET", "--type", "trade", *one, *where)) == {"complete"}
+        for never in ("--symbol", "B"), ("--type", "quote"):
+            assert set(states(node, "own", *never, *one, *where, code=1)) == {"not-watched"}
 
 
 def test_watched(node: Node) -> None:

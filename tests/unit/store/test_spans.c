@@ -112,6 +112,42 @@ static void another_producer_does_not_cover_a_crash(void **state)
     }
 }
 
+static void live(uint64_t run, uint64_t from_s, uint64_t to_s)
+{
+    come("p", "a", RANGE_CLIENT, RUN(run) + 1, from_s, from_s);
+    come("p", "a", RANGE_CLIENT, RUN(run) + 2, to_s, to_s);
+}
+
+static void expect_absences(const char *wanted)
+{
+    char text[256] = "";
+
+    sources_visit_absences(&g, "a", put_span, text);
+    assert_string_equal(text, wanted);
+}
+
+static void a_producer_is_absent_while_only_others_of_its_name_run(void **state)
+{
+    live(1, 1000, 9000);
+    live(2, 1000, 2000);
+    expect_absences("2000-9000");
+    live(3, 3000, 9000);
+    expect_absences("2000-3000 2000-3000");
+    set_up(NULL);
+    live(1, 1000, 9000);
+    live(2, 5000, 9000);
+    come("p", "a", RANGE_CLIENT, RUN(3) + 1, 7000, 7000);
+    expect_absences("1000-5000");
+}
+
+static void a_restart_or_a_handover_is_no_absence(void **state)
+{
+    live(1, 1000, 2000);
+    live(2, 3000, 4000);
+    live(3, 3950, 5000);
+    expect_absences("");
+}
+
 static void a_quiet_run_of_the_same_name_has_not_crashed(void **state)
 {
     come("p", "a", RANGE_CLIENT, RUN(1) + 1, 100, 100);
@@ -192,6 +228,8 @@ int main(void)
         cmocka_unit_test_setup(a_delayed_feed_is_watched_as_far_as_it_has_come, set_up),
         cmocka_unit_test_setup(heartbeats_of_a_new_process_do_not_extend_the_old_run, set_up),
         cmocka_unit_test_setup(another_producer_does_not_cover_a_crash, set_up),
+        cmocka_unit_test_setup(a_producer_is_absent_while_only_others_of_its_name_run, set_up),
+        cmocka_unit_test_setup(a_restart_or_a_handover_is_no_absence, set_up),
         cmocka_unit_test_setup(a_quiet_run_of_the_same_name_has_not_crashed, set_up),
         cmocka_unit_test_setup(a_quiet_day_costs_an_entry_a_minute, set_up),
         cmocka_unit_test_setup(a_heartbeat_reveals_a_stored_batch_that_is_lost, set_up),

@@ -348,7 +348,8 @@ static int list(const struct gaps_options *o)
              json_integer_value(json_object_get(json_object_get(all, "totals"), "streams")) == 0)
         puts("no tracked producer has sent a batch: see the setting gaps.producers");
     else if (is_filtered(o))
-        puts(o->runs ? "there are no such runs" : "there are no such gaps");
+        puts(o->runs ? "there are no such runs"
+                     : "there are no such gaps; sluice coverage shows any untracked time");
     else
         puts(o->closed ? "there are no closed gaps" : "there are no open gaps");
     json_decref(all);

@@ -6,12 +6,12 @@
 #include <sys/param.h>
 
 #include "store/gaps/runs.h"
-#include "store/gaps/spans.h"
 
 #define PROMPT_NS   (2 * NS_PER_S) /* an event that is no older at its arrival is not late */
 #define BEAT_NS_MIN (4 * NS_PER_S) /* less than the pause between a client's pings */
 #define BEAT_NS_MAX (60 * NS_PER_S)
 #define MANY_RUNS   64u
+#define HANDOVER_NS (60 * NS_PER_S) /* a run may overlap so long with the one that replaces it */
 
 /* The place of the run's first source, or for one. */
 static uint32_t find(const struct cluster_gaps *g, uint64_t run_id)
@@ -90,6 +90,58 @@ static sluice_v1_Span span_of(const char *source, uint64_t from_ns, uint64_t to_
 
     strcpy(s.source, source);
     return s;
+}
+
+struct watch {
+    uint64_t from_ns, to_ns;
+};
+
+static uint32_t find_watches(const struct cluster_gaps *g, const char *source,
+                             struct watch ret[CLUSTER_RUNS_MAX])
+{
+    uint32_t n = 0;
+
+    for (const sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs; run++) {
+        const uint32_t at = find_name(g, run->id, source);
+
+        if (!is_of(g, at, run->id) || runs_is_brief(run, run->heard_ns) || n == CLUSTER_RUNS_MAX)
+            continue;
+        ret[n] = (struct watch){ MIN(g->source[at].from_ns, run->began_ns), g->source[at].to_ns };
+        n += ret[n].from_ns < ret[n].to_ns;
+    }
+    return n;
+}
+
+/* Names do not tell producers apart, because most clients keep the default one. */
+void sources_visit_absences(const struct cluster_gaps *g, const char *source, spans_fn visit,
+                            void *arg)
+{
+    struct watch all[CLUSTER_RUNS_MAX];
+    const uint32_t n = find_watches(g, source, all);
+
+    for (const struct watch *w = all; w < all + n; w++) {
+        const uint64_t overlap_ns = MIN(MAX((w->to_ns - w->from_ns) / 2, PROMPT_NS), HANDOVER_NS);
+        struct watch others = *w, relief = { 0, UINT64_MAX };
+
+        for (const struct watch *x = all; x < all + n; x++) {
+            if (x->from_ns < w->from_ns && x->to_ns <= w->from_ns + overlap_ns)
+                relief.from_ns = MAX(relief.from_ns, x->to_ns);
+            else
+                others.from_ns = MIN(others.from_ns, x->from_ns);
+            if (x->to_ns > w->to_ns && x->from_ns + overlap_ns >= w->to_ns)
+                relief.to_ns = MIN(relief.to_ns, x->from_ns);
+            else
+                others.to_ns = MAX(others.to_ns, x->to_ns);
+        }
+        const sluice_v1_Span absent[] = {
+            span_of(source, MAX(others.from_ns, relief.from_ns), w->from_ns),
+            span_of(source, w->to_ns, MIN(others.to_ns, relief.to_ns)),
+        };
+
+        for (unsigned i = 0; i < 2; i++)
+            if (absent[i].from_ns < absent[i].to_ns)
+                visit(arg, &absent[i]);
+    }
 }
 
 /* Other producers of the source do not make up for one that has crashed. If that run is only quiet,

@@ -13,6 +13,7 @@
 #define SLUICE_STORE_GAPS_SOURCES_H
 
 #include "store/gaps/gaps.h"
+#include "store/gaps/spans.h"
 
 #define SOURCES_NAMED_MAX 32u
 
@@ -22,6 +23,10 @@
 uint32_t sources_of(const struct cluster_gaps *g, uint64_t run_id, const sluice_v1_Gap *gap,
                     const char *ret[SOURCES_NAMED_MAX]);
 bool sources_has(const struct cluster_gaps *g, uint64_t run_id, const char *source);
+/* Gives the times before and after each run of the source in which only others have watched it, up
+ * to the nearest run that may be the same producer's. */
+void sources_visit_absences(const struct cluster_gaps *g, const char *source, spans_fn visit,
+                            void *arg);
 
 static inline bool sources_are_listed(const struct block_range *r)
 {

@@ -150,7 +150,7 @@ int query_print_book(const struct query_options *o, const struct book_out *book)
 static void line_coverage(const struct query_options *o, const sluice_v1_QueryCount *row,
                           const char *(*type_name)(unsigned type))
 {
-    static const int width[ROWS_COVERAGE_COLUMNS] = { 0, 16, 9, 12, 10, 12, 17, 17, 8, 15, 20 };
+    static const int width[ROWS_COVERAGE_COLUMNS] = { 0, 24, 9, 12, 10, 12, 17, 17, 8, 15, 20 };
     int blanks = 0;
 
     for (unsigned i = 0; i < ROWS_COVERAGE_COLUMNS; i++) {

@@ -10,7 +10,8 @@
 #include "base/text_fault.h"
 #include "query/engine/symbols.h"
 
-#define PRESENT_NS (30 * NS_PER_S) /* a range without an end stops so long before now */
+/* A range without an end stops so long before now. A quiet producer is heard once a minute. */
+#define PRESENT_NS (90 * NS_PER_S)
 
 enum { NAME_SOURCE = 1, NAME_JUDGED = 2 }; /* in a name's `uses` */
 
@@ -24,6 +25,8 @@ struct listing {
     struct judge *judge;
     struct series_table wanted; /* the days that a check needs of the named types and symbols */
     int32_t first_date, last_date;
+    struct names earlier;    /* the symbols that `asked` had before the range */
+    struct series_key asked; /* a source and a type */
 };
 
 static int take_calendar(struct listing *l, const struct answer_from *from)
@@ -177,12 +180,47 @@ static const struct series *find_wanted(const struct listing *l, struct series_k
     return number >= 0 ? &l->wanted.at[number] : NULL;
 }
 
+/* Had the source events of this type and symbol before the range? Returns 1 if it is late. */
+static int find_earlier(struct listing *l, struct series_key key, bool *ret)
+{
+    const struct name *symbol = &l->c->names.at[key.symbol];
+    struct query_result result = { 0 };
+    int e = 0;
+
+    if (key.source != l->asked.source || key.type != l->asked.type) {
+        struct query q = l->c->query;
+        struct query_count *found = NULL;
+        size_t n = 0;
+
+        l->asked = key;
+        names_fini(&l->earlier);
+        q.to_ns = q.from_ns;
+        q.from_ns = 0;
+        q.sources = 1;
+        strcpy(q.source[0].text, l->c->names.at[key.source].text);
+        q.types = key.type != COVERAGE_ANY;
+        q.type[0] = (uint8_t)key.type;
+        if (q.to_ns > 0)
+            e = query_counts(l->c->parts, &q, GROUP_SYMBOL, &found, &n, &result);
+        for (const struct query_count *at = found; e == 0 && at < found + n; at++)
+            e = (int)MIN(names_get(&l->earlier, 0, at->name.text, strlen(at->name.text)), 0);
+        free(found);
+    }
+    *ret = key.symbol == COVERAGE_ANY
+               ? l->earlier.n > 0
+               : names_find(&l->earlier, 0, symbol->text, symbol->bytes) >= 0;
+    return e ?: result.late;
+}
+
 static int add_days_without(struct listing *l, struct series_key key, const struct series *has)
 {
     struct series empty = { .key = key };
+    bool is_carried = has != NULL || key.source == COVERAGE_ANY ||
+                      (key.symbol == COVERAGE_ANY && key.type == COVERAGE_ANY);
     uint32_t at = 0;
-    int e = 0;
+    int e = is_carried ? 0 : find_earlier(l, key, &is_carried);
 
+    empty.is_foreign = !is_carried;
     for (int32_t date = l->first_date; e == 0 && date <= l->last_date; date++) {
         struct cell *cell;
 
@@ -204,21 +242,20 @@ static int add_empty_days(struct listing *l, uint32_t source, bool is_needed)
     const struct query *q = &c->query;
     int e = 0;
 
-    for (unsigned s = 0; e == 0 && rows_have_range(l->request) && s < MAX(q->symbols, 1); s++) {
-        struct series_key key = { .source = source };
+    for (unsigned t = 0; e == 0 && rows_have_range(l->request) && t < MAX(q->types, 1); t++) {
+        struct series_key key = { source, .type = q->types > 0 ? q->type[t] : COVERAGE_ANY };
 
-        if (q->symbols > 0)
-            e = coverage_name(c, query_symbols(q)[s].text, strlen(query_symbols(q)[s].text),
-                              &key.symbol);
-        for (unsigned t = 0; e == 0 && t < MAX(q->types, 1); t++) {
-            key.type = q->types > 0 ? q->type[t] : COVERAGE_ANY;
+        for (unsigned s = 0; e == 0 && s < MAX(q->symbols, 1); s++) {
+            if (q->symbols > 0)
+                e = coverage_name(c, query_symbols(q)[s].text, strlen(query_symbols(q)[s].text),
+                                  &key.symbol);
             const struct series *has = find_wanted(l, key);
             const bool is_repeated = memchr(q->type, (int)key.type, t) != NULL;
             /* `--type bar` also names the unknown type "bar", which needs no days of its own. */
             const bool is_alias = key.type == sluice_v1_EventType_OTHER && has == NULL &&
                                   memchr(q->type, sluice_v1_EventType_BAR, q->types) != NULL;
 
-            if (!is_repeated && !is_alias &&
+            if (e == 0 && !is_repeated && !is_alias &&
                 (source == COVERAGE_ANY ? has == NULL : has != NULL || is_needed))
                 e = add_days_without(l, key, has);
         }
@@ -295,6 +332,7 @@ static int make(struct listing *l, const struct answer_from *from)
 
     judge_close(l->judge);
     coverage_table_fini(&l->wanted);
+    names_fini(&l->earlier);
     coverage_table_fini(&l->c->counted);
     calendar_set_fini(&l->built_in);
     calendar_set_fini(&l->cme);

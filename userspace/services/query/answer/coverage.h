@@ -41,6 +41,7 @@ struct series {
     struct series_key key;
     struct cell *cell; /* by date */
     uint32_t n, room;
+    bool is_foreign; /* the source has never had it, so its producers do not vouch for it */
 };
 
 struct series_table {

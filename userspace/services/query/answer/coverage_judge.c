@@ -17,6 +17,7 @@
 #include "store/gaps/stream_name.h"
 
 #define REASON(name) sluice_v1_QueryCount_Reason_##name
+#define FRESH_NS     (2 * INDEX_MINUTE_NS)
 
 struct fact {
     uint64_t from_ns, to_ns; /* to_ns is not included */
@@ -24,6 +25,8 @@ struct fact {
     uint32_t symbol, type;
     uint64_t last; /* of a removal: only a load after this record or time mends it */
     const sluice_v1_LoadSpan *load; /* or NULL */
+    bool is_withdrawn;              /* of a load: at least in part */
+    bool is_absence;                /* of one producer, while others have watched the source */
 };
 
 struct facts {
@@ -161,6 +164,24 @@ static void note_watched(void *judge, const sluice_v1_Span *s)
     note_span(judge, s, REASON(WATCHED));
 }
 
+static void note_absence(void *judge, const sluice_v1_Span *s)
+{
+    note(&((struct judge *)judge)->of_source,
+         (struct fact){ s->from_ns, s->to_ns, REASON(UNWATCHED), .is_absence = true });
+}
+
+static void note_load(struct judge *j, const sluice_v1_LoadSpan *s)
+{
+    const struct withdrawn *list = j->c->query.expiry->withdrawn;
+    struct fact f = { s->from_ns, s->to_ns,
+                      s->is_finished ? REASON(FROM_FILES) : REASON(UNFINISHED), .load = s };
+
+    for (uint32_t i = 0; i < withdrawn_count(list); i++)
+        f.is_withdrawn |= list->at[i].first <= s->last && list->at[i].last >= s->first &&
+                          strcmp(list->at[i].source, s->source) == 0;
+    note(&j->of_source, f);
+}
+
 static void note_gap(struct judge *j, const sluice_v1_GapEntry *e)
 {
     sluice_v1_Span s = { .from_ns = e->gap.from_ns, .to_ns = e->gap.to_ns };
@@ -225,12 +246,11 @@ int judge_source(struct judge *j, uint32_t source)
     j->source.sources_count = 1;
     name = strcpy(j->source.sources[0], name);
     spans_visit(j->gaps, name, note_watched, j);
+    sources_visit_absences(j->gaps, name, note_absence, j);
     note_gaps(j);
     for (const sluice_v1_LoadSpan *s = j->gaps->load; s < j->gaps->load + j->gaps->loads; s++)
         if (strcmp(s->source, name) == 0 && s->last <= c->query.last)
-            note(all, (struct fact){ s->from_ns, s->to_ns,
-                                     s->is_finished ? REASON(FROM_FILES) : REASON(UNFINISHED),
-                                     .load = s });
+            note_load(j, s);
     for (const struct fact *f = all->at; e == 0 && f < all->at + all->n; f++) {
         if (!meets(f, c->query.from_ns, c->end_ns))
             continue;
@@ -253,8 +273,9 @@ static bool fits(uint32_t a, uint32_t b)
 }
 
 /* Retention takes events by their records. Those of a watched time were stored at that time. */
-static void take_facts(struct judge *j, struct series_key key)
+static void take_facts(struct judge *j, const struct series *s)
 {
+    const struct series_key key = s->key;
     const struct expiry *x = j->c->query.expiry;
     const struct name *symbol = &j->c->names.at[key.symbol];
     const struct loaded_key asked = loaded_key_of(key.type, symbol->text, symbol->bytes);
@@ -275,7 +296,8 @@ static void take_facts(struct judge *j, struct series_key key)
             lost.to_ns = f->reason == REASON(WATCHED) || (is_load && f->load->needs_feed)
                              ? MIN(f->to_ns, kept_ns)
                              : 0;
-            note(&j->of_series, *f);
+            if (!s->is_foreign || f->reason != REASON(WATCHED) || f->symbol != COVERAGE_ANY)
+                note(&j->of_series, *f);
         }
         if (lost.from_ns < lost.to_ns && expired > 0)
             note(&j->of_series, lost);
@@ -284,8 +306,32 @@ static void take_facts(struct judge *j, struct series_key key)
 
 /* --- of a day --------------------------------------------------------------------------------- */
 
+static bool has_minute(const struct fact *f, uint64_t ns)
+{
+    return f->from_ns < ns && ns + INDEX_MINUTE_NS < f->to_ns;
+}
+
+/* No load vouches for a day without events, and a withdrawn one counts only where the day has some.
+ * A producer's absence does not concern a series that has an event during it. */
+static bool concerns(const struct fact *f, const struct cell *cell)
+{
+    const uint64_t first_ns = cell->first * INDEX_MINUTE_NS, last_ns = cell->last * INDEX_MINUTE_NS;
+
+    if (f->reason == REASON(FROM_FILES))
+        return cell->events > 0 &&
+               (!f->is_withdrawn || meets(f, first_ns, last_ns + INDEX_MINUTE_NS));
+    return !f->is_absence || cell->events == 0 ||
+           !(has_minute(f, first_ns) || has_minute(f, last_ns));
+}
+
+/* Then the clock has made this edge of the load, and not the vendor's day. */
+static bool was_present(const struct fact *f, uint64_t edge_ns)
+{
+    return f->load->stored_ns < edge_ns + FRESH_NS && edge_ns < f->load->stored_ns + FRESH_NS;
+}
+
 /* A file's rows seldom reach midnight. So the loads with a day's first and last event stand for the
- * rest of that day, unless anything else is known of it. No load vouches for a day without events. */
+ * rest of that day, unless anything else is known of it. */
 static void take_day(struct judge *j, const struct cell *cell, const struct day *d)
 {
     struct facts *day = &j->of_day;
@@ -294,18 +340,18 @@ static void take_day(struct judge *j, const struct cell *cell, const struct day 
     day->n = 0;
     for (const struct fact *f = j->of_series.at;
          f < j->of_series.at + j->of_series.n && f->from_ns < d->to_ns; f++) {
-        if (f->to_ns <= d->from_ns || (f->reason == REASON(FROM_FILES) && cell->events == 0))
+        if (f->to_ns <= d->from_ns || !concerns(f, cell))
             continue;
         note(day, *f);
         from_ns = MIN(from_ns, f->from_ns);
         to_ns = MAX(to_ns, f->to_ns);
     }
     for (struct fact *f = day->at; f < day->at + day->n; f++) {
-        if (f->reason != REASON(FROM_FILES))
+        if (f->reason != REASON(FROM_FILES) || was_present(f, f->load->from_ns))
             continue;
         if (f->from_ns == from_ns && from_ns <= cell->first * INDEX_MINUTE_NS)
             f->from_ns = 0;
-        if (f->to_ns == to_ns && to_ns > cell->last * INDEX_MINUTE_NS)
+        if (f->to_ns == to_ns && to_ns > cell->last * INDEX_MINUTE_NS && !was_present(f, to_ns))
             f->to_ns = UINT64_MAX;
     }
     if (cell->withdrawn_ns != 0)
@@ -324,6 +370,8 @@ static bool mends(const struct fact *f, const struct fact *lack)
     case REASON(UNFINISHED):
         return f->reason == REASON(WATCHED);
     case REASON(UNWATCHED):
+        if (lack->is_absence) /* a fill has taken that time for watched */
+            return f->reason == REASON(FROM_FILES) && !f->load->needs_feed;
         return f->reason == REASON(WATCHED) || f->reason == REASON(FROM_FILES);
     case REASON(OPEN_GAP):
     case REASON(ACCEPTED_GAP):
@@ -377,14 +425,14 @@ static void judge_cell(struct judge *j, struct cell *cell)
         charge(day, &(struct fact){ 0, UINT64_MAX, .reason = REASON(FROM_FILES) }, &hours, cell);
         charge(day, &(struct fact){ 0, UINT64_MAX, .reason = REASON(UNWATCHED) }, &hours, cell);
         for (const struct fact *f = day->at; f < day->at + day->n; f++)
-            if (f->reason > REASON(UNWATCHED))
+            if (f->reason > REASON(UNWATCHED) || f->is_absence)
                 charge(day, f, &hours, cell);
     }
 }
 
 int judge_series(struct judge *j, struct series *s)
 {
-    take_facts(j, s->key);
+    take_facts(j, s);
     for (struct cell *cell = s->cell; cell < s->cell + s->n; cell++)
         judge_cell(j, cell);
     return j->of_series.has_failed || j->of_day.has_failed ? -ENOMEM : 0;
