@@ -328,8 +328,8 @@ def test_a_forked_child_leaves_the_parents_block_without_an_error():
     assert done.stdout == "0\n" and done.stderr.count("1 of 101 rows were refused") == 1, done.stderr
 
 
-def test_a_quiet_producer_is_tracked_until_its_end() -> None:
-    def run() -> dict:
+def test_a_quiet_producer_is_tracked_until_its_end():
+    def run():
         return next(run for run in node.json("gaps", "--runs")["runs"] if run.get("sources") == ["quiet"])
 
     with client.producer(source="quiet") as producer:
