@@ -121,10 +121,17 @@ const tests = {
     await page.locator('#down').waitFor({ state: 'hidden' })
   },
   async 'a node that may be behind says so in each view of the replicated state'() {
-    for (const view of ['subscriptions', 'settings', 'rules', 'alarms', 'deadletters']) {
+    for (const view of ['subscriptions', 'settings', 'rules', 'alarms', 'deadletters', 'overview', 'archive']) {
       await open(view)
       await sees('#view .warn', 'behind')
     }
+    await open('why', { source: 'feed-1', id: 'newer' })
+    await sees('#view .warn', 'behind')
+    // The refusal of a node that has lost its leader without a restart.
+    const error = 'this node may be 49 s behind its cluster, so the answer may lack events: ask another node, end the range earlier, or accept stale data with the option allow-stale'
+    await page.route(/\/coverage\?/, route => route.fulfill({ status: 503, json: { error } }))
+    await open('coverage')
+    await sees('#view .error', /ask another node, or end the range earlier$/)
     await open('subscriptions')
     await fits('behind')
   }

@@ -227,6 +227,29 @@ const tests = {
     await sees('#total', /^0 events\. The log has no events of the symbol "sol"\. Did you mean ("[A-F]-SOL"(, |\?)){5} 6 symbols contain it\.$/)
     await choose('6 symbols contain it.')
     await sees('#view', '6 symbols. The rate')
+  },
+  async 'a bar is drawn, even if the range has less than half of its period'() {
+    await node.post(trades('CUT', 2))
+    await open('events', { symbol: 'CUT', length: '1h', from: at(0), to: at(10) })
+    await sees('#bars', /^1 bar of 1h/)
+    // Candles and volumes are the only parts of the canvas that are neither grey nor empty.
+    await page.waitForFunction(() => {
+      const canvas = document.querySelector('.plot canvas'), { data } = canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height)
+      return data.some((red, i) => i % 4 === 0 && data[i + 3] === 255 && Math.abs(red - data[i + 1]) > 80)
+    })
+  },
+  async 'the events and the timeline of a load say that a prune has removed a part of it'() {
+    const lines = trades('OLD', 100, { source: 'loaded' }).map(t => JSON.stringify(t) + '\n')
+    for (const first of [0, 50]) await node.send(node.secret(`load-${first}.json`, lines.slice(first, first + 50).join('')))
+    const { ingestionId } = await (await fetch(node.url + '/events/loaded/OLD-50')).json()
+    await node.cli('log', 'prune', '--before', ingestionId.split('-')[1], '--yes')
+    for (const query of [{}, { from: at(1), to: at(2) }]) {
+      await open('events', { symbol: 'OLD', 'time-zone': 'UTC', ...query })
+      await sees('#view .bad', `Retention or a prune has removed events of ${DATE},`)
+    }
+    await fits('removed-events')
+    await open('gaps', { source: 'loaded', from: at(0), to: at(10) })
+    await page.locator('.lane .mark.removed').waitFor()
   }
 }
 

@@ -155,7 +155,7 @@ export function candles(view, filter) {
   const move = (text, from, to) => button(text, () => { if (loaded && range.every(Number.isFinite)) zoom([from, to].map(part => range[0] + part * (range[1] - range[0]))) })
   body.append(make('div', { class: 'tools' }, said, make('div', { class: 'buttons' }, state, move('Earlier', -0.5, 0.5), move('Later', 0.5, 1.5),
     move('Zoom in', 0.25, 0.75), move('Zoom out', -0.5, 1.5), button('Whole range', () => zoom()))), place)
-  // A bar is drawn in the middle of its period. Without the crosshair, the legend has the last bar.
+  // A bar is drawn in the middle of what the range has of its period. Without the crosshair, the legend has the last bar.
   const u = plot(place, view.signal, zoom, {
     height: 360,
     padding: [10, 0, 0, 32],
@@ -196,7 +196,7 @@ export function candles(view, filter) {
     const all = [...marks([...gaps, ...withdrawals], range), ...changeMarks(changed, range)]
     place.hidden = !(range[0] < range[1]) || bars.length + all.length === 0
     if (place.hidden) return show(said, note('This range has no prices.'))
-    u.setData([times.map(time => time + length / 2), ...PARTS.map(part => bars.map(b => (b[part] == null ? null : Number(b[part]))))])
+    u.setData([times.map(time => (Math.max(time, range[0]) + Math.min(time + length, range[1])) / 2), ...PARTS.map(part => bars.map(b => (b[part] == null ? null : Number(b[part]))))])
     u.setLegend({ idx: u.cursor.idx ?? undefined })
     show(marked, ...all)
     show(state, live.isLive && make('span', { class: 'badge good', title: 'New and revised bars appear at once' }, 'following'))

@@ -1,6 +1,7 @@
 // metrics.js - the node's metrics, which the frame fetches for all views, and their last two minutes.
 
 const KEPT_MS = 120000
+const STALE_S = 15
 
 export class Metrics {
   /** @param {string} text in the format of Prometheus: name{label="value",...} number */
@@ -54,6 +55,12 @@ export function perSecond(...names) {
   const [last, now] = past.slice(-2)
   return names.reduce((sum, name) => sum + Math.max(0, now.sum(name) - last.sum(name)), 0) / ((now.at - last.at) / 1000)
 }
+
+/** Is the node far behind its cluster? An unknown lag is NaN, and counts as stale. */
+export const isStale = () => !((past.at(-1)?.sum('cluster_lag_seconds') ?? 0) < STALE_S)
+
+/** A region that was cut off during a failover keeps its own leader, so it reports no lag. */
+export const isRegionSilent = () => (past.at(-1)?.sum('region_unreachable_seconds') ?? 0) >= STALE_S
 
 /** A stored event stays, so made-up ones are only for a node without TLS, tokens or a name that may mean production. */
 export function isForTrying() {

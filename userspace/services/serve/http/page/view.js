@@ -1,6 +1,7 @@
 // view.js - what a view gets: its parameters, a place for its cards, and requests that end when it is left.
-import { bad, loading, make, show, url } from './elements.js'
-import { sentence, stamp, unix, zone } from './format.js'
+import { bad, caution, loading, make, show, url } from './elements.js'
+import { dateOf, later, sentence, stamp, unix, zone } from './format.js'
+import { follow, isStale } from './metrics.js'
 import { Refusal, ask, parse, reason, repeat } from './requests.js'
 
 const QUERY_MS = 70000 // the node ends a query after a minute
@@ -38,6 +39,12 @@ export class View {
     return { from, to }
   }
 
+  /** The range, widened to whole days. */
+  async days() {
+    const { from, to } = await this.bounds()
+    return { from: from && dateOf(unix(from)), to: to && later(dateOf(unix(to) - 0.001), 1), 'time-zone': zone }
+  }
+
   /** The view's parameters, with some others. @param {Query} others @returns {Query} */
   with(others) {
     return { ...this.query, source: this.sources, ...others }
@@ -51,8 +58,13 @@ export class View {
     dispatchEvent(new Event('hashchange'))
   }
 
-  /** Replaces the options and parameters in a node's sentence by the form's fields. Commands and quoted values stay. @param {string} text */
+  /**
+   * Replaces the options and parameters in a node's sentence by the form's fields, and drops the advice for which the form has none.
+   * Commands and quoted values stay.
+   * @param {string} text
+   */
   inFormsWords(text) {
+    if (!this.labels.has('allow-stale')) text = text.replace(/, end the range earlier, or accept stale data.*/, this.labels.has('to') ? ', or end the range earlier' : '')
     return text.replace(/`[^`]*`|(?<!\w)'[^']*'|--([a-z-]+)|^[a-z-]+(?=: | takes | has at most | is not UTF)|\b(time-zone|allow-stale)\b/g, (words, option) => {
       const label = this.labels.get(option ?? words)
       return label ? `"${label}"` : words
@@ -88,6 +100,12 @@ export class View {
     const body = make('div')
     this.root.append(make('section', { class: 'card ' + kind, 'aria-label': title || undefined }, title && make('h2', {}, title), body))
     return body
+  }
+
+  /** For a view whose answers do not say themselves that the node is behind. */
+  warnWhileStale() {
+    const place = this.card('', 'bare optional')
+    follow(this.signal, () => show(place, isStale() && caution('this node is behind its cluster, so this view may be out of date')))
   }
 
   /**

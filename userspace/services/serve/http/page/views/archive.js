@@ -30,6 +30,7 @@ const tableFacts = t => facts([['Location', mono(t.location)], ['State', badge(t
 
 /** @param {import('../view.js').View} view */
 export function archive(view) {
+  view.warnWhileStale()
   const tiers = view.card('', 'bare'), bucket = view.card('Bucket', 'half optional'), iceberg = view.card('Iceberg table', 'half optional')
   view.watch(tiers, async () => {
     /** @type {{ archive: Archive, table: Table | null }} */

@@ -49,7 +49,7 @@ export function coverage(view) {
   const filter = { source: view.sources, symbol: view.query.symbol }
   view.watch(view.card('', 'bare'), async () => {
     // A day's state must be that of the whole day, also if the menu has brought a range of minutes.
-    const { from, to } = await view.bounds(), days = { from: from && dateOf(unix(from)), to: to && later(dateOf(unix(to) - 0.001), 1), 'time-zone': zone }
+    const days = await view.days()
     /** @type {{ coverage: Covered[] }} */
     const answer = await view.json('/coverage', { ...filter, ...days, calendar: view.query.calendar, 'group-by': 'source,day', 'as-sent': 'true' })
     const sources = [...Map.groupBy(answer.coverage, row => row.source ?? 'No source')]
@@ -59,6 +59,6 @@ export function coverage(view) {
       sources.length > SOURCES_MAX && note(bad(`These are ${SOURCES_MAX} of ${count(sources.length, 'source')}. Name the others in Source.`)),
       sources.length === 0 ? make('p', { class: 'card empty' }, 'There are no events for a calendar.')
         : note('A day has the worst state of its types and symbols. Click it for its timeline.', !view.query.calendar && ` Days begin at midnight in ${zone}.`,
-          !from && ' Enter From to check the days without events, too.')]
+          !days.from && ' Enter From to check the days without events, too.')]
   }, 10000, 30)
 }

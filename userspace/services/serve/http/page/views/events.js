@@ -4,7 +4,7 @@ import { amended, badgeOf, countsOf, unmarked, withChanges } from '../changes.js
 import { depth } from '../depth.js'
 import { bad, button, link, loading, make, mono, note, show, table, url, why } from '../elements.js'
 import { bytes, count, kindOf, moment, number, sentence, zone, zoned } from '../format.js'
-import { follow, past, perSecond } from '../metrics.js'
+import { follow, isRegionSilent, isStale, past, perSecond } from '../metrics.js'
 import { similar } from '../names.js'
 import { lacksOf } from '../periods.js'
 import { Refusal, parse, reason } from '../requests.js'
@@ -12,17 +12,12 @@ import { RANGE, SOURCES } from '../view.js'
 
 const ROWS = 50
 const BUSY_PER_S = 5000
-const STALE_S = 15
 const PAUSE_MS = 1500
 const ASIDE_TIMEOUT_S = 10 // of the queries that the table does not need
 const OLDER_TIMEOUT_S = 2
+const REMOVED_PAUSE_MS = 30000
 
 /** @typedef {LogEvent & { change?: Change }} Row */
-
-/** Is the node far behind its cluster? An unknown lag is NaN, and counts as stale. */
-const isStale = () => !((past.at(-1)?.sum('cluster_lag_seconds') ?? 0) < STALE_S)
-/** A region that was cut off during a failover keeps its own leader, so it reports no lag. */
-const isRegionSilent = () => (past.at(-1)?.sum('region_unreachable_seconds') ?? 0) >= STALE_S
 
 /** @param {Decimal} [bid] @param {Decimal} [offer] */
 const sides = (bid, offer) => (bid === undefined && offer === undefined ? '' : `${bid ?? '–'} / ${offer ?? '–'}`)
@@ -150,6 +145,29 @@ async function older(view, filter, { next, nextEpoch, refusal }) {
   return page?.events?.length === 0 ? undefined : after
 }
 
+/**
+ * Says on which days of the range the log has lost events by retention or a prune, which no answer of the chart or the table does.
+ * @param {import('../view.js').View} view @param {Query} filter
+ */
+function watchRemoved(view, { symbol, source, type, 'allow-stale': stale }) {
+  const body = view.card('', 'bare optional')
+  body.append('') // in place of "Loading"
+  view.watch(body, async () => {
+    try {
+      const days = await view.days()
+      /** @type {{ coverage: Covered[] }} */
+      const { coverage } = await view.json('/coverage', { symbol, source, type, ...days, 'group-by': 'source,type,day', 'as-sent': 'true', 'allow-stale': stale, timeout: ASIDE_TIMEOUT_S })
+      const removed = [...new Set(coverage.filter(row => row.reason === 'retention').map(row => row.day))]
+      return [removed.length > 0 && note(bad(make('span', {}, 'Retention or a prune has removed events of ',
+        link(removed.length > 1 ? count(removed.length, 'day') : removed[0], 'coverage', { symbol, source, ...days }), ', so this view may lack some.')))]
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error
+      // The table shows the other refusals itself.
+      return [error.status === 200 && note(`The range is not checked for removed events. ${error.message}`)]
+    }
+  }, REMOVED_PAUSE_MS, 30)
+}
+
 /** The second metrics say whether the node is busy. @param {AbortSignal} signal */
 const knowsLoad = signal => new Promise(resolve => { follow(signal, () => past.length > 1 && resolve(0)); setTimeout(resolve, 3000) })
 
@@ -161,6 +179,7 @@ export async function events(view) {
   const isAll = Object.keys(filter).length === 0 && !query.after
   filter['time-zone'] = zone
   search(view)
+  if (!isAll) watchRemoved(view, filter)
   if (filter.symbol) candles(view, { ...filter })
   if (filter.symbol) depth(view, filter)
   if (query['as-sent']) filter['as-sent'] = 'true' // bars always apply cancels

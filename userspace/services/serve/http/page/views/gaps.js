@@ -61,6 +61,9 @@ async function removal(view, beginnings) {
   return { stored, stamped: stored + (values(/^skew\.future_ms$/)[0] ?? 0) / 1000 }
 }
 
+/** @param {number} from @param {number} to @returns {Period} */
+const ofRemoval = (from, to) => ({ kind: 'removed', label: '', from, to, text: 'Retention or a prune may have removed these events' })
+
 /** A stream's name begins with its source, which may have slashes itself. @param {string} stream @param {string[]} sources */
 const sourceOfStream = (stream, sources) =>
   sources.filter(source => stream.startsWith(source + '/')).toSorted((a, b) => b.length - a.length)[0] ?? (stream.split(/[/*]/)[0] || UNKNOWN)
@@ -89,8 +92,7 @@ function rangeOf({ from, to }, listed, runs) {
 function track(lane, run, { stored, stamped }, range) {
   const { from, to } = spanOf(run), isKept = !run.unit && unix(run.began) > stored
   lane.tracked.push({ from, to })
-  if (!isKept && Math.max(from, range[0]) <= stamped)
-    lane.periods.push({ kind: 'removed', label: '', from, to: Math.min(to, stamped), text: 'Retention or a prune may have removed these events' })
+  if (!isKept && Math.max(from, range[0]) <= stamped) lane.periods.push(ofRemoval(from, Math.min(to, stamped)))
 }
 
 /** @param {View} view @param {Map<number, number>} beginnings for removal() */
@@ -124,6 +126,9 @@ async function load(view, beginnings) {
   for (const { source: name, events } of counted.counts) if (!producer || sources.has(name)) lane(sources, name).events = events
   for (const row of await coverSources(view, { source, symbol, from: iso(range[0]), to: open.to, 'time-zone': zone }))
     if (row.source && (!producer || sources.has(row.source))) lane(sources, row.source).covered = row
+  // Only the coverage knows which of a load's time is removed.
+  for (const { covered, periods } of sources.values())
+    if (covered?.reason === 'retention' && !periods.some(p => p.kind === 'removed')) periods.push(ofRemoval(unix(covered.begins ?? ''), unix(covered.ends ?? '')))
   const withdrawals = (await withdrawalsNear(view, { source, symbol }, range, counted.withdrawals ?? [])).filter(w => !producer || sources.has(w.source ?? UNKNOWN))
   for (const w of withdrawals) lane(sources, w.source).periods.push(ofWithdrawal(w))
   for (const [name, { shared }] of sources) shared.push(...ofAnySource.gaps.filter(g => !sourcesOf(g).includes(name)).map(ofGap))

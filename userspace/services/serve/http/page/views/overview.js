@@ -177,6 +177,7 @@ function graphs(view) {
 
 /** @param {import('../view.js').View} view */
 export function overview(view) {
+  view.warnWhileStale()
   const first = view.card('Send your first events', 'optional'), top = view.card('', 'bare')
   graphs(view)
   const accounts = view.card('What became of the events', 'half'), refused = view.card('Refused or dropped', 'half')

@@ -17,6 +17,7 @@ export function story(view) {
     show(view.card(''), make('p', { class: 'empty' }, 'Name an event to see what happened to it, or choose one from the ', link('events', 'events'), '.'))
     return
   }
+  view.warnWhileStale()
   const body = view.card('What happened'), members = view.card('The event', 'optional')
   /** @type {object | undefined} */
   let event
