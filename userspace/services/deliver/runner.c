@@ -247,8 +247,7 @@ void runner_keep_failing(struct runner *r)
 {
     const sluice_v1_RuleHealth *was = &r->rule.health;
 
-    r->failing[ROLE_TARGET] =
-        was->failing && strncmp(was->error, "the leader ", strlen("the leader ")) != 0;
+    r->failing[ROLE_TARGET] = was->failing && !was->leader_fails;
 }
 
 void runner_stop(struct runner *r)
@@ -522,7 +521,7 @@ static void tell_health(const struct runner *r, sluice_v1_RuleHealth *ret)
 {
     *ret = r->health;
     ret->breaker = sluice_v1_RuleHealth_Breaker_CLOSED;
-    ret->failing = r->failing[TARGET_ROLES];
+    ret->failing = ret->leader_fails = r->failing[TARGET_ROLES];
     ret->resumes_ns = r->resumes_ns > clock_unix_ns() ? r->resumes_ns : 0;
     for (unsigned role = 0; role < TARGET_ROLES; role++) {
         /* A compensation is not tried again until another event fails. */
