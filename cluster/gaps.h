@@ -37,7 +37,7 @@ struct cluster_gaps {
     sluice_v1_GapEntry closed[CLUSTER_CLOSED_GAPS_MAX]; /* the latest ones, oldest first */
     sluice_v1_CollectedFeed feed[CLUSTER_FEEDS_MAX];
     sluice_v1_RunSource source[CLUSTER_SOURCES_MAX]; /* by run_id */
-    sluice_v1_Span span[CLUSTER_SPANS_MAX];          /* by source, kind, type, symbol and time */
+    sluice_v1_Span span[CLUSTER_SPANS_MAX];          /* by source, type, symbol and time */
     sluice_v1_LoadSpan load[CLUSTER_LOADED_MAX];     /* oldest first */
 };
 

@@ -41,9 +41,8 @@ static inline void gaps_check(const struct cluster_gaps *g)
         assert(g->source[i - 1].run_id <= g->source[i].run_id);
     for (const sluice_v1_Span *s = g->span; s < g->span + g->spans; s++)
         assert(s->from_ns <= s->to_ns &&
-               (s == g->span || s[-1].to_ns < s->from_ns || s[-1].kind != s->kind ||
-                s[-1].type != s->type || strcmp(s[-1].source, s->source) != 0 ||
-                strcmp(s[-1].symbol, s->symbol) != 0));
+               (s == g->span || s[-1].to_ns < s->from_ns || s[-1].type != s->type ||
+                strcmp(s[-1].source, s->source) != 0 || strcmp(s[-1].symbol, s->symbol) != 0));
     assert(gaps == g->n && streams == g->counts.streams);
     assert(streams <= cluster_streams_limit(g) + (g->is_wide ? CLUSTER_MARKERS_MAX : 0));
 }

@@ -34,7 +34,7 @@ def bars(*closes: Any, **more: Any) -> list[Row]:
 
 
 def table(rows: list[Row]) -> str:
-    return "".join(",".join(map(str, row)) + "\n" for row in (rows[0], *map(dict.values, rows)))
+    return "".join(",".join(map(str, row)) + "\n" for row in (rows[0], *(row.values() for row in rows)))
 
 
 DAY = trades(0, 1, 2, 2, 2, 3, 4, 4, 5)
@@ -43,9 +43,9 @@ DAY = trades(0, 1, 2, 2, 2, 3, 4, 4, 5)
 @pytest.fixture(scope="module")
 def node() -> Iterator[Node]:
     with Node("repeats", http__listen=f"127.0.0.1:{free_port()}") as started:
-        for name, more in ("plain", {}), ("hashed", {"ids": "content"}):
+        for name, mapping in ("plain", {"fields": COLUMNS}), ("hashed", {"fields": COLUMNS, "ids": "content"}):
             path = pathlib.Path(WORK, name + ".yaml")
-            path.write_text(json.dumps({"fields": COLUMNS, **more}))
+            path.write_text(json.dumps(mapping))
             started.insist("format", "set", name, str(path))
         yield started
 
@@ -85,8 +85,9 @@ class Feed:
         for path, part in zip(paths, parts):
             path.write_text(table(part))
         done = subprocess.run(
-            [f"{BIN}/sluice", "send", *(["-"] if pipe else paths), "--source", self.name, "--keep-both", "--address",
-             f"127.0.0.1:{self.node.port}", *words], input="".join(map(table, parts)), text=True, capture_output=True,
+            [f"{BIN}/sluice", "send", *(["-"] if pipe else [str(path) for path in paths]), "--source", self.name,
+             "--keep-both", "--address", f"127.0.0.1:{self.node.port}", *words],
+            input="".join(map(table, parts)), text=True, capture_output=True,
             env={"XDG_STATE_HOME": WORK, "SLUICE_SOCKET": self.node.socket}, timeout=WAIT_S)
         assert done.returncode == code, done.stderr
         return done.stderr
@@ -205,7 +206,9 @@ def test_a_bar_that_is_restated_back_stops_the_load(feed: Feed, way: str) -> Non
             said = feed.load(rows, words=words, pipe=way == "pipe", code=4 * stops)
             assert ("1 of these bars did not take effect" in said and "--generation 2" in said) == stops, said
         else:
-            with pytest.raises(sluice.DataError, match="1 of .*generation=2") if stops else contextlib.nullcontext():
+            with contextlib.ExitStack() as expected:
+                if stops:
+                    expected.enter_context(pytest.raises(sluice.DataError, match="1 of .*generation=2"))
                 feed.send(rows, way, generation=generation)
 
     other_venue = bars(4, 4, 4, venue="XNAS")

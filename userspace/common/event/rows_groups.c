@@ -114,9 +114,9 @@ const char *rows_coverage_name(const sluice_v1_QueryRequest *r, unsigned column)
     static const char *const name[ROWS_COVERAGE_COLUMNS] = { NULL,    "source", "type",   "symbol",
                                                              "day",   "events", "first",  "last",
                                                              "state", "reason", "begins", "ends" };
+    const uint32_t summed = r->coverage_sums & ((1u << ROWS_COUNT_EVENTS) - 1);
 
-    return column < ROWS_COUNT_EVENTS && (r->coverage_sums >> column & 1) != 0 ? NULL
-                                                                               : name[column];
+    return (summed >> column & 1) != 0 ? NULL : name[column];
 }
 
 uint64_t rows_coverage_ns(const sluice_v1_QueryCount *row, unsigned column)

@@ -84,8 +84,8 @@ static void on_span(void *search, const sluice_v1_Span *span)
     struct load_search *s = search;
     sluice_v1_LoadAnswer *a = &s->answer;
 
-    if (span->kind != sluice_v1_Span_Kind_WATCHED || span->type != 0 || span->symbol[0] != '\0' ||
-        span->to_ns < s->question.asked.from_ns || span->from_ns > s->question.asked.to_ns ||
+    if (span->type != 0 || span->symbol[0] != '\0' || span->to_ns < s->question.asked.from_ns ||
+        span->from_ns > s->question.asked.to_ns ||
         a->watched_count == pb_arraysize(sluice_v1_LoadAnswer, watched))
         return;
     a->watched[a->watched_count++] = span->from_ns;

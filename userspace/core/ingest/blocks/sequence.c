@@ -280,11 +280,11 @@ void sequence_heartbeat(struct worker *w, const struct connection *c, bool ends)
 static void admit_of_client(struct worker *w, const struct numbered *batch, uint32_t n,
                             const struct block_request *request)
 {
-    struct block *b = w->stages.open;
+    struct block *open = w->stages.open;
 
     w->late->taker = NULL;
     admit_events(w, w->blocks->slices, n, request);
-    b = w->late->taker ?: b;
+    struct block *b = w->late->taker ?: open;
     const struct block_request *q = &b->request[b->requests - 1];
 
     if (q->events == 0 || !is_permitted(w, batch->producer))

@@ -427,7 +427,7 @@ static void note_span(void *arg, const sluice_v1_Span *span)
     struct search *s = arg;
 
     s->is_known = true;
-    if (span->kind == sluice_v1_Span_Kind_WATCHED && s->q->producer[0] == '\0')
+    if (s->q->producer[0] == '\0')
         note_time(s, span->from_ns, span->to_ns);
 }
 

@@ -6,7 +6,8 @@
  * series, which Python's _guard.py makes in the same way. The table needs no filter for one series.
  *
  * Thread:  one at a time.
- * Limits:  CLUSTER_LOADED_MAX and CLUSTER_LOADED_BYTES. A full table drops its oldest finished span.
+ * Limits:  CLUSTER_LOADED_MAX and CLUSTER_LOADED_BYTES. A full table drops its oldest finished
+ *          span.
  */
 #ifndef SLUICE_STORE_GAPS_LOADED_H
 #define SLUICE_STORE_GAPS_LOADED_H

@@ -86,7 +86,7 @@ static void make_room(struct cluster_gaps *g)
 
 static sluice_v1_Span span_of(const char *source, uint64_t from_ns, uint64_t to_ns)
 {
-    sluice_v1_Span s = { .kind = sluice_v1_Span_Kind_WATCHED, .from_ns = from_ns, .to_ns = to_ns };
+    sluice_v1_Span s = { .from_ns = from_ns, .to_ns = to_ns };
 
     strcpy(s.source, source);
     return s;

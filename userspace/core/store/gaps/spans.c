@@ -13,7 +13,6 @@
 static int compare(const sluice_v1_Span *a, const sluice_v1_Span *b)
 {
     return strcmp(a->source, b->source)
-               ?: (a->kind > b->kind) - (a->kind < b->kind)
                ?: (a->type > b->type) - (a->type < b->type) ?: strcmp(a->symbol, b->symbol);
 }
 
@@ -92,7 +91,7 @@ void spans_cut(struct cluster_gaps *g, const sluice_v1_Span *hole)
 void spans_visit(const struct cluster_gaps *g, const char *source, spans_fn visit, void *arg)
 {
     const size_t n = strlen(source);
-    sluice_v1_Span s = { .kind = sluice_v1_Span_Kind_WATCHED };
+    sluice_v1_Span s = { .type = 0 };
 
     if (n >= sizeof s.source)
         return;

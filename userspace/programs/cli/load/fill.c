@@ -15,7 +15,7 @@
 #define SAMPLES_MAX 65536u
 #define MOST        9u /* the two sides agree if so many have a partner for one that has none */
 
-#define EACH(x, list) for (typeof(&*(list).at) x = (list).at; x < (list).at + (list).n; x++)
+#define FILL_EACH(x, list) for (typeof(&*(list).at) x = (list).at; x < (list).at + (list).n; x++)
 
 enum state { OPEN, COPY, SAME_ID, PAIRED, VOID, ADDED };
 enum key { BY_TIME, BY_NAME, BY_ID_AND_VALUE, BY_VENUE_AND_VALUE, BY_VALUE, BY_ID, BY_NUMBER };
@@ -55,7 +55,7 @@ void fill_ranges_join(struct fill_ranges *r, int64_t slack)
 
     if (r->n > 0)
         qsort(r->at, r->n, sizeof *r->at, range_compare);
-    EACH (x, *r) {
+    FILL_EACH (x, *r) {
         if (n > 0 && x->from - slack <= r->at[n - 1].to)
             r->at[n - 1].to = MAX(r->at[n - 1].to, x->to);
         else
@@ -67,7 +67,7 @@ void fill_ranges_join(struct fill_ranges *r, int64_t slack)
 void fill_ranges_invert(const struct fill_ranges *r, struct fill_range within,
                         struct fill_ranges *to)
 {
-    EACH (x, *r) {
+    FILL_EACH (x, *r) {
         if (x->from > within.from)
             FILL_PUSH(*to, (struct fill_range){ within.from, x->from });
         within.from = MAX(within.from, x->to);
@@ -203,7 +203,7 @@ void fill_add_row(struct fill *f, const struct row_fields *row, bool begins_file
 
 struct fill_range fill_rows_end(struct fill *f)
 {
-    EACH (file, f->files) {
+    FILL_EACH (file, f->files) {
         *digest_map_add(&f->edges, (uint64_t)file->from) |= 1;
         *digest_map_add(&f->edges, (uint64_t)file->to) |= 2;
     }
@@ -257,7 +257,7 @@ static int mark_compare(const void *left, const void *right, void *key)
 static void side_sort(struct fill *f, struct fill_marks *marks, enum key key)
 {
     marks->sorted = 0;
-    EACH (m, *marks) {
+    FILL_EACH (m, *marks) {
         const struct fill_mark taken = *m;
 
         if (m->state != OPEN || ((key == BY_ID_AND_VALUE || key >= BY_ID) && m->id == 0) ||
@@ -343,7 +343,7 @@ static bool skew_measure(struct fill *f, uint8_t type, bool is_by_id)
     struct fill_sample *at = cli_alloc((f->samples.n + 1) * sizeof *at);
     size_t n = 0;
 
-    EACH (x, f->samples) {
+    FILL_EACH (x, f->samples) {
         at[n] = *x;
         n += f->series.at[x->series].type == type && f->series.at[x->series].is_by_id == is_by_id;
     }
@@ -358,9 +358,9 @@ static bool skew_measure(struct fill *f, uint8_t type, bool is_by_id)
 /* Counts each series' events that have this state, and those that lack a partner among its rows. */
 static void events_count(struct fill *f, enum state state)
 {
-    EACH (s, f->series)
+    FILL_EACH (s, f->series)
         s->paired = s->unpaired = 0;
-    EACH (m, f->side[FILL_EVENT]) {
+    FILL_EACH (m, f->side[FILL_EVENT]) {
         struct fill_series *s = series_of(f, m);
 
         m->is_amended = m->id != 0 && digest_map_find(&f->amended, m->id) != NULL;
@@ -372,15 +372,15 @@ static void events_count(struct fill *f, enum state state)
 
 static void sides_pair(struct fill *f)
 {
-    EACH (m, f->side[FILL_ROW])
+    FILL_EACH (m, f->side[FILL_ROW])
         range_widen(&series_of(f, m)->reach, m->ns, m->ns);
     pass(f, FILL_EVENT, BY_NAME, ANY_SKEW, COPY);
     pass(f, FILL_EVENT, BY_ID_AND_VALUE, ANY_SKEW, SAME_ID);
     events_count(f, SAME_ID);
-    EACH (s, f->series)
+    FILL_EACH (s, f->series)
         s->is_by_id = s->paired > 0 && s->paired >= MOST * s->unpaired;
     for (enum fill_side side = FILL_ROW; side <= FILL_EVENT; side++) {
-        EACH (m, f->side[side]) /* two counters often meet by chance */
+        FILL_EACH (m, f->side[side]) /* two counters often meet by chance */
             m->state = m->state == SAME_ID && !series_of(f, m)->is_by_id ? OPEN : m->state;
     }
     const bool has_trade_skew = skew_measure(f, sluice_v1_EventType_TRADE, true);
@@ -394,13 +394,13 @@ static void sides_pair(struct fill *f)
     pass(f, FILL_EVENT, BY_VALUE, SKEW, PAIRED);
     pass(f, FILL_EVENT, BY_VALUE, WIDE_SKEW, PAIRED);
     events_count(f, PAIRED);
-    EACH (s, f->series) /* a part of it is numbered otherwise */
+    FILL_EACH (s, f->series) /* a part of it is numbered otherwise */
         s->is_by_id &= s->paired == 0 || s->unpaired == 0;
     pass(f, FILL_EVENT, BY_ID, ANY_SKEW, SAME_ID);
     pass(f, FILL_HIDDEN, BY_NAME, ANY_SKEW, VOID);
     pass(f, FILL_HIDDEN, BY_ID, ANY_SKEW, VOID);
     pass(f, FILL_HIDDEN, BY_VALUE, WIDE_SKEW, VOID);
-    EACH (m, f->side[FILL_ROW]) {
+    FILL_EACH (m, f->side[FILL_ROW]) {
         if (m->state != VOID || !is_in_hole(f, m, 0))
             continue;
         if (f->adds_withdrawn)
@@ -454,7 +454,7 @@ static void ids_survey(struct fill *f, enum fill_side side)
     struct fill_marks *marks = &f->side[side];
 
     side_sort(f, marks, BY_NUMBER);
-    EACH (s, f->series)
+    FILL_EACH (s, f->series)
         s->paired = s->unpaired = 0;
     for (size_t i = 1; i < marks->sorted; i++) {
         const struct fill_mark *m = &marks->at[i];
@@ -483,19 +483,19 @@ static bool is_paired(const struct fill_mark *m) { return m->state > OPEN && m->
 static void reaches_find(struct fill *f)
 {
     f->reach = (struct fill_range){ INT64_MAX, 0 };
-    EACH (s, f->series)
+    FILL_EACH (s, f->series)
         s->reach = f->reach;
-    EACH (m, f->side[FILL_ROW]) {
+    FILL_EACH (m, f->side[FILL_ROW]) {
         range_widen(&series_of(f, m)->reach, m->ns - skew_of(f, m).from, m->ns - skew_of(f, m).to);
         f->has_partner[m->venue] |= is_paired(m);
         f->has_twins |= is_paired(m) && m->state != COPY;
         f->present += is_paired(m);
     }
-    EACH (m, f->side[FILL_EVENT]) {
+    FILL_EACH (m, f->side[FILL_EVENT]) {
         if (is_paired(m))
             range_widen(&series_of(f, m)->reach, m->ns, m->ns);
     }
-    EACH (s, f->series)
+    FILL_EACH (s, f->series)
         range_widen(&f->reach, s->reach.from, s->reach.to);
 }
 
@@ -504,7 +504,7 @@ static bool events_judge(struct fill *f)
 {
     uint64_t strays = 0;
 
-    EACH (m, f->side[FILL_EVENT]) {
+    FILL_EACH (m, f->side[FILL_EVENT]) {
         struct fill_series *s = series_of(f, m);
 
         if (m->state != OPEN || m->is_amended || m->ns <= f->reach.from || m->ns >= f->reach.to ||
@@ -533,7 +533,7 @@ static bool events_judge(struct fill *f)
 /* Gives each amendment the last trade with its id on either side. */
 static void amendments_aim(struct fill *f, enum fill_side side)
 {
-    EACH (m, f->side[side]) {
+    FILL_EACH (m, f->side[side]) {
         const uint64_t *last = m->id != 0 ? digest_map_find(&f->amended, m->id) : NULL;
 
         for (size_t i = last != NULL ? *last : 0; i > 0; i = f->amendments.at[i - 1].previous) {
@@ -553,7 +553,7 @@ static void rows_void(struct fill *f)
 {
     amendments_aim(f, FILL_ROW);
     amendments_aim(f, FILL_EVENT);
-    EACH (a, f->amendments) {
+    FILL_EACH (a, f->amendments) {
         struct fill_mark *row = a->trade[FILL_ROW];
         const bool is_lost = a->trade[FILL_EVENT] == NULL && series_of(f, &a->mark)->is_by_id;
 
@@ -569,9 +569,9 @@ static bool series_judge(struct fill *f, bool *ret_is_exact)
 {
     uint64_t foreign = 0;
 
-    EACH (s, f->series)
+    FILL_EACH (s, f->series)
         s->paired = s->outside = 0;
-    EACH (m, f->side[FILL_ROW]) {
+    FILL_EACH (m, f->side[FILL_ROW]) {
         struct fill_series *s = series_of(f, m);
 
         s->paired += is_paired(m);
@@ -579,7 +579,7 @@ static bool series_judge(struct fill *f, bool *ret_is_exact)
         foreign += m->state == OPEN && s->is_in_feed && !f->has_partner[m->venue];
     }
     *ret_is_exact = true;
-    EACH (s, f->series) {
+    FILL_EACH (s, f->series) {
         s->is_filled = s->has_rows && (s->is_in_feed || (f->is_watched && s->outside == 0 &&
                                                          s->reach.from >= f->feed.from &&
                                                          s->reach.to <= f->feed.to));
@@ -605,7 +605,7 @@ static void want(struct fill *f, struct fill_mark *m)
 
 static bool rows_choose(struct fill *f, bool is_exact)
 {
-    EACH (m, f->side[FILL_ROW]) {
+    FILL_EACH (m, f->side[FILL_ROW]) {
         struct fill_series *s = series_of(f, m);
 
         f->voided += m->state == VOID;
@@ -650,7 +650,7 @@ static bool feed_has_amendment(const struct fill *f, const struct fill_amendment
 
 static bool amendments_choose(struct fill *f)
 {
-    EACH (a, f->amendments) {
+    FILL_EACH (a, f->amendments) {
         const struct fill_series *s = series_of(f, &a->mark);
         const struct fill_mark *row = a->trade[FILL_ROW], *event = a->trade[FILL_EVENT];
         bool needs_ids = false;
@@ -737,7 +737,7 @@ bool fill_has_proof(const struct fill *f, struct fill_range time, const bool *co
 
 const char *fill_lack(const struct fill *f, struct fill_range time, const bool *concerns)
 {
-    EACH (x, f->lacks) {
+    FILL_EACH (x, f->lacks) {
         const struct fill_range skew = skew_of(f, &x->from);
 
         if (concerns[x->from.series] && x->from.ns - skew.to <= time.to &&

@@ -19,7 +19,7 @@
 #include "query/index/format/names.h"
 
 #define COVERAGE_CELLS_MAX 4000000u
-#define COVERAGE_ANY       0u /* as a type, or the number of a source or symbol: no particular one */
+#define COVERAGE_ANY       0u /* no particular type, source or symbol */
 #define COVERAGE_DAYS_KEPT 1024u
 
 /* One day of a series. Minutes and dates are counted from 1970. */

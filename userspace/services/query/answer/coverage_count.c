@@ -278,5 +278,6 @@ int coverage_count(struct coverage *c, const sluice_v1_QueryRequest *request,
     if (e == 0)
         unreplaced_count(c->parts, &plain, request, &(struct query_result){ 0 },
                          &(struct unreplaced_periods){ .visit = add_hidden, .arg = &t });
-    return e ?: t.error ?: parts_first(c->parts, plain.last, &after) ?: after > before ? -ESTALE : 0;
+    e = e ?: t.error ?: parts_first(c->parts, plain.last, &after);
+    return e ?: after > before ? -ESTALE : 0;
 }

@@ -383,7 +383,7 @@ static bool mends(const struct fact *f, const struct fact *lack)
     }
 }
 
-/* Gives the cell that reason if it is worse, and some of its time within the hours is not mended. */
+/* Gives the cell that reason if it is worse, and some of its time in the hours is not mended. */
 static void charge(const struct facts *day, const struct fact *lack, const struct period *hours,
                    struct cell *cell)
 {

@@ -148,8 +148,9 @@ static int write_vectors(void *arg, const struct event_vectors *events)
 static int write_count(void *arg, const sluice_v1_QueryCount *count)
 {
     struct admin_query *q = arg;
+    const int e = budget_check(0) ?: begin_file(q) ?: export_count(q->export, count, q->type_name);
 
-    return budget_check(0) ?: begin_file(q) ?: export_count(q->export, count, q->type_name) ?: pass_count(q);
+    return e ?: pass_count(q);
 }
 
 static int write_bar(void *arg, const struct bar_out *bar, uint32_t n)

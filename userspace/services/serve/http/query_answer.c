@@ -124,8 +124,9 @@ static int on_vectors(void *arg, const struct event_vectors *events)
 static int on_count(void *arg, const sluice_v1_QueryCount *count)
 {
     struct query_stream *q = arg;
+    const int e = budget_check(0) ?: export_count(q->export, count, q->type_name);
 
-    return budget_check(0) ?: export_count(q->export, count, q->type_name) ?: q->query.coverage != NULL && relay_pass(&q->relay);
+    return e ?: q->query.coverage != NULL && relay_pass(&q->relay);
 }
 
 static int on_bar(void *arg, const struct bar_out *bar, uint32_t n)
