@@ -362,6 +362,14 @@ SECTIONS = [
             Row("latest_ms_p50", "the next, after 1,000 new events", MS),
         ]),
     ]),
+    Section("Coverage", """
+        A node has a year of 2,000 symbols. Each has ten trades a day, in minutes of their own. The work grows with the
+        minutes in which a symbol has events.""", [
+        Part("covered", "covered", [
+            Row("coverage_check", "`sluice coverage`, summed up by source", MS),
+            Row("coverage_rows", "the same with a row for each symbol and day, as CSV", MS),
+        ]),
+    ]),
     Section("Books over time", """
         A query gives ten levels for each second of an hour, as Arrow. A figure is its time over that of the single book
         at the hour's end, which replays the same changes. Neither finds a cached state.""", [

@@ -138,6 +138,9 @@ static void page_check(struct limit *l, size_t n)
 
 #define CAP_LIMITS                                                                                 \
     { "tracked producer runs (`producer_runs`)", CLUSTER_RUNS_MAX, "", 0, false },                 \
+    { "sources of those runs", CLUSTER_SOURCES_MAX, "", 0, false },                                \
+    { "spans of watched time", CLUSTER_SPANS_MAX - 1, "", 0, false },                              \
+    { "spans of loads", CLUSTER_LOADED_MAX, "", 0, false },                                        \
     { "streams of collectors (`streams`)", CLUSTER_STREAMS_MAX, "", 0, false },                    \
     { "open and permanent gaps (`gaps`)", CLUSTER_NARROW_GAPS_MAX, "", 0, false },                 \
     { "feeds of collectors (`feeds`)", CLUSTER_FEEDS_MAX, "", 0, false },                          \
