@@ -35,6 +35,7 @@ struct guard {
     unsigned file;       /* whose events the reading has */
     size_t suffix_bytes; /* that a generation adds to an id */
     bool is_named;       /* the file's name may have given its symbol or day */
+    bool is_capture;
     bool is_of_exchange; /* its trades are matched one by one (docs/design/trades.md) */
     bool has_warned;     /* that other sources cannot be searched */
     int rc;              /* of the first failure */
@@ -397,14 +398,16 @@ static int cluster_question(struct guard *g)
     return send_is_interrupted() ? SEND_INTERRUPTED : send_compare_fail(g->run, e);
 }
 
-/* Refuses a file whose trades another source has. Returns 0 or an exit code. */
+/* Refuses a file whose trades another source has. Returns 0 or an exit code. The markets in
+ * captures trade the same lots at the same prices, and no venue tells them apart. */
 static int copy_judge(struct guard *g)
 {
     struct send_load *l = g->run->load;
     const struct send_options *o = l->options;
     sluice_v1_LoadAnswer *a = &g->answer;
 
-    if (o->keeps_both || o->now || !l->can_compare || g->reading.trades.n < COPY_SAMPLES_MIN)
+    if (o->keeps_both || o->now || g->is_capture || !l->can_compare ||
+        g->reading.trades.n < COPY_SAMPLES_MIN)
         return 0;
     reading_trade_samples(&g->reading, &g->question);
     g->question.seeks_copy = true;
@@ -489,7 +492,8 @@ static void on_event(void *guard, const struct send_events *e, const void *event
     if (g->reading.load.rows == 0) {
         g->file = e->files - 1;
         g->reading.load.label = choice_label(e);
-        g->is_named = e->capture != NULL || (e->mapped != NULL && !e->is_planned);
+        g->is_capture = e->capture != NULL;
+        g->is_named = g->is_capture || (e->mapped != NULL && !e->is_planned);
         g->is_of_exchange = e->mapped != NULL && e->mapping_name != NULL &&
                             trade_format_find(e->mapping_name) != NULL;
     }
