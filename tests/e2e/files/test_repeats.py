@@ -168,6 +168,15 @@ def test_python_takes_ordinary_overlaps(feed: Feed) -> None:
         assert feed.send(second).accepted == 1
 
 
+def test_new_quotes_do_not_part_repeated_trades(feed: Feed) -> None:
+    quote = {"type": "quote", "time": NOW_MS * 10**6, "symbol": "A", "bid_price": 1, "ask_price": 2}
+    first, last = trades(0, 2, type="trade")
+    feed.send([first, last])
+    assert feed.send([first, quote, last]).duplicates == 2
+    with pytest.raises(sluice.DataError):  # a new trade does, because each end may be an edge
+        feed.send([first, *trades(1, type="trade"), last])
+
+
 def test_a_call_that_raises_is_no_part(feed: Feed) -> None:
     parts = sluice.Parts()
     feed.send(DAY[:3], ids=parts)

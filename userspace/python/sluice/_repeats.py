@@ -26,9 +26,13 @@ QUESTION, ROW, ANSWER, VERDICT = map(struct.Struct, ("<BBH12x2592s", "<QQQ", "<3
 BarKey = tuple[bytes, bytes, int, tuple[Any, ...]]  # source, symbol, time, and length and venue
 
 
-def is_bar(event: bytes) -> bool:
+def type_of(event: bytes) -> int:
     """For a field of an EventBatch, whose type comes first."""
-    return event[pb.read_varint(event, 1)[1] + 1] == BAR.type
+    return event[pb.read_varint(event, 1)[1] + 1]
+
+
+def is_bar(event: bytes) -> bool:
+    return type_of(event) == BAR.type
 
 
 class Repeats:
@@ -41,11 +45,16 @@ class Repeats:
         self.has_trades = False
         self.is_repeat = rules.overlaps  # the call is known to overlap an earlier one
         self.last = -2, 0  # the number and the time of the last of `rows`
+        self.seen = -2  # the number of the last row; batches without duplicates are left out
+        self.trade_ns = 0  # of the last trade, if that is among `rows`
         self.bars: dict[BarKey, tuple[int, int]] = {}  # duplicates, with the places of their originals
         self.revised: set[BarKey] = set()
 
     def add(self, row: int, event: bytes, exception: dict[int, Any] | None, is_resent: bool) -> None:
         """Takes a stored row, and the exception of its receipt if it is a duplicate."""
+        if abs(row - self.seen) != 1:  # the rows between may have had new trades
+            self.trade_ns = 0
+        self.seen = row
         if is_bar(event):
             if exception or self.bars or self.revised:
                 self.add_bar(dict(pb.fields(pb.fields(event)[0][1])), exception)
@@ -55,10 +64,14 @@ class Repeats:
             trade = dict(pb.fields(fields.get(TRADE.field, b"")))
             self.is_repeat = (not self.is_computed(key)
                               or any(trade.get(field) not in (None, b"", b"0") for field in TRADE_ID_FIELDS)
-                              or (abs(row - self.last[0]) == 1 and ns != self.last[1]))
+                              or (abs(row - self.last[0]) == 1 and ns != self.last[1])
+                              or (fields[1] == TRADE.type and self.trade_ns not in (0, ns)))
             self.rows.append(row)
             self.has_trades |= fields[1] == TRADE.type
             self.last = row, ns
+            self.trade_ns = ns if fields[1] == TRADE.type else self.trade_ns
+        elif self.trade_ns and type_of(event) == TRADE.type:  # new quotes do not part repeated trades
+            self.trade_ns = 0
 
     def is_computed(self, key: str) -> bool:
         """Takes the beginning of an id. A long call may have forgotten its first ones, which leaves their form."""

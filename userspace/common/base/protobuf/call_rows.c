@@ -108,17 +108,26 @@ bool call_ids_make(struct call_row *row, uint32_t n, uint64_t now_ns, uint32_t g
     return has_named;
 }
 
+/* New quotes between a file's trades do not part those, as when trades were loaded alone before. */
+void call_repeats_add_new(struct call_repeats *r, uint32_t type)
+{
+    r->last_ns = 0;
+    r->trade_ns = type == sluice_v1_EventType_TRADE ? 0 : r->trade_ns;
+    r->has_new = true;
+}
+
 void call_repeats_add(struct call_repeats *r, const struct call_row *duplicate)
 {
-    const uint64_t last_ns = r->last_ns;
+    const bool is_trade = duplicate->type == sluice_v1_EventType_TRADE;
+    const bool has_moved_on = (r->last_ns != 0 && r->last_ns != duplicate->ns) ||
+                              (is_trade && r->trade_ns != 0 && r->trade_ns != duplicate->ns);
 
     r->last_ns = 0;
-    r->has_new |= duplicate == NULL;
-    if (duplicate == NULL || duplicate->type == sluice_v1_EventType_BAR)
+    if (duplicate->type == sluice_v1_EventType_BAR)
         return;
     r->last_ns = duplicate->ns;
-    r->is_repeat |=
-        duplicate->has_id || duplicate->has_trade_id || (last_ns != 0 && last_ns != duplicate->ns);
+    r->trade_ns = is_trade ? duplicate->ns : r->trade_ns;
+    r->is_repeat |= duplicate->has_id || duplicate->has_trade_id || has_moved_on;
     r->rows++;
-    r->trades += duplicate->type == sluice_v1_EventType_TRADE;
+    r->trades += is_trade;
 }

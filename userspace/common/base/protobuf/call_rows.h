@@ -38,9 +38,12 @@ struct call_repeats {
     bool has_new;          /* the call has stored a row */
     bool is_repeat;        /* other duplicates show that it overlaps an earlier call */
     uint64_t last_ns;      /* of the last row, if that was such a duplicate; else 0 */
+    uint64_t trade_ns;     /* the same among the trades alone */
 };
 
-/* Takes the next row: a duplicate, or NULL for a new one. has_id says that the id is the user's. */
+/* Takes the next row, which is new. Its type matters only while trade_ns is not 0. */
+void call_repeats_add_new(struct call_repeats *r, uint32_t type);
+/* Takes the next row, which is a duplicate. has_id says that the id is the user's. */
 void call_repeats_add(struct call_repeats *r, const struct call_row *duplicate);
 
 static inline bool call_repeats_are_doubtful(const struct call_repeats *r)

@@ -455,8 +455,8 @@ static bool has_doubtful_repeats(const struct http_ids *ids, const struct receip
             continue;
         const struct http_row_kind k = ids->notes->kind[e.position];
 
-        if (e.position != next)
-            call_repeats_add(&repeats, NULL);
+        for (; next < e.position; next++)
+            call_repeats_add_new(&repeats, ids->notes->kind[next].type);
         call_repeats_add(
             &repeats,
             &(struct call_row){ .ns = k.time, .type = k.type, .has_trade_id = k.has_trade_id });

@@ -53,7 +53,8 @@ static void row_add(struct repeats *r, const void *event, size_t bytes,
     struct row_fields f;
 
     if (o->reason == 0)
-        call_repeats_add(&r->file, NULL);
+        call_repeats_add_new(&r->file,
+                             r->file.trade_ns != 0 ? call_row_read(event, bytes).type : 0);
     if ((o->reason == 0 && !r->has_duplicate_bar) || !row_fields_read(&f, event, bytes))
         return;
     if (f.type == sluice_v1_EventType_BAR) {
