@@ -221,6 +221,7 @@ NO_ADVICE = [
     "--format NAME reads it by a mapping",  # [test_files.py: ..._by_the_printed_mapping]
     "to send the rest, add", "--restart sends",  # [test_send.sh, test_files.py: a second start]
     "to go on, send the same input", "--skip-bad goes on",  # [test_files.py: a pipe stops at its bad row]
+    "add --keep-both", "--keep-both skips", "own with --keep-both", "--fill",  # [test_fill.py, test_guard.py]
     "sent with --restart, mends",  # [test_trade_twins.py]
     "--replace", "--generation", " --from-line 1", " --count 0", "--profile ", "--if-needed",
     "query --order log",  # [test_replace.py]
@@ -274,7 +275,7 @@ def start(text, words, command=None):
     """Returns the exit code, all that was printed, and the source of the events."""
     source = next(sources)
     path = write("file-" + source, text)  # under one name, a second reading would be refused
-    given = ["--address", "127.0.0.1:%d" % node.port, "--history", "--source", source]
+    given = ["--address", "127.0.0.1:%d" % node.port, "--history", "--keep-both", "--source", source]
     words = [{"FILE": path, "NAME": source}.get(w, w) for w in options_of(given + words.split())]
     words = [write("m.yaml", MAPPING % re.sub("([:,])", r"\1 ", w[8:])) if w[:8] == "MAPPING=" else w for w in words]
     line = command.replace("FILE", path) + " " + shlex.join(given) if command else "sluice send " + shlex.join(words)

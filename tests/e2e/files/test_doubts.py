@@ -33,8 +33,8 @@ def own_state_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 def send(path: Path, text: str, *options: str) -> subprocess.CompletedProcess[str]:
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(text + "\n")
-    return subprocess.run([f"{BIN}/sluice", "send", str(path), *options], capture_output=True, text=True,
-                          timeout=WAIT_S)
+    return subprocess.run([f"{BIN}/sluice", "send", str(path), "--keep-both", *options], capture_output=True,
+                          text=True, timeout=WAIT_S)
 
 
 def trades(names: str, *rows: str) -> str:

@@ -380,7 +380,8 @@ def test_a_load_is_the_same_whether_or_not_the_check_can_keep_its_events():
     for i, before in enumerate(["", "export TMPDIR=/nowhere;", "ulimit -f 600;"]):
         done = subprocess.run(["bash", "-c", before + ' exec "$@"', "bash", os.path.join(BIN, "sluice"), "send",
                                "--address", "127.0.0.1:%d" % node.port, "--json-summary", "--skip-bad", "--source",
-                               "kept", *paths], env=dict(os.environ, XDG_STATE_HOME=os.path.join(WORK, "kept%d" % i)),
+                               "kept", "--keep-both", *paths],
+                              env=dict(os.environ, XDG_STATE_HOME=os.path.join(WORK, "kept%d" % i)),
                               capture_output=True, timeout=WAIT_S)
         summary = json.loads(done.stdout)
         results.append([summary[key] for key in ("accepted", "duplicates", "filtered", "footers", "bad_lines")])

@@ -313,7 +313,7 @@ def test_a_pipe_passes_if_its_order_changes_no_result(node: Node, rows: list[Row
 
 def python_send(node: Node, is_async: bool, rows: Iterable[Row], source: str, **options: Any) -> sluice.SendResult:
     with sluice.Client([f"127.0.0.1:{node.port}"]) as client:
-        options |= {"source": source, "history": True}
+        options |= {"source": source, "history": True, "keep_both": True}
         return asyncio.run(client.send_async(rows, **options)) if is_async else client.send(rows, **options)
 
 
