@@ -351,7 +351,7 @@ def bad_frames():
             client.send(bad, source="unsent")
     assert stored("unsent") == []
     client.send(frame.assign(desk=["a", None]), source="kept", other_columns="keep")
-    client.send(frame.assign(desk=1), source="kept", other_columns="skip")
+    client.send(frame.assign(desk=1), source="kept", other_columns="skip", ids="content")
     assert [e.attributes for e in stored("kept")] == [{"desk": "a"}, None, None]
 
 

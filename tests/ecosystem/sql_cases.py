@@ -79,7 +79,7 @@ def scans(before: Any = lambda: None) -> Iterator[list[dict[str, list[str]]]]:
 def send_trades(count: int, symbol: str = "A", first: int = 0, **more: Any) -> None:
     n = pd.Series(range(first, first + count))
     client.send(pd.DataFrame({"time": OPEN_NS + n * 1001, "symbol": symbol, "price": 10 + n % 7, "size": 1 + n % 3,
-                              "source": "feed"} | more), history=True)
+                              "source": "feed"} | more), history=True, keep_both=True)
 
 
 # --- tables ----------------------------------------------------------------------------------------------------------

@@ -417,10 +417,11 @@ def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
     for column in objects.values():
         columns.unusual |= [cell is not None for cell in column]
     if rules.spans:
-        for one in pc.unique(parts[0].filter(~columns.unusual)).to_pylist():
+        for one in pc.unique(parts[0].filter(pa.array(~columns.unusual))).to_pylist():
             own = mask(pc.equal(parts[0], one)) & ~columns.unusual
             times = columns.time_ns[own]
-            rules.spans.add(one, pc.unique(columns.symbol.filter(own)).to_pylist(), int(times.min()), int(times.max()))
+            symbols = pc.unique(columns.symbol.filter(pa.array(own))).to_pylist()
+            rules.spans.add(one, symbols, int(times.min()), int(times.max()))
     numbers, invalid = np.arange(first_row, first_row + columns.n), []
     own_types: dict[int, str] = {}  # by the row's number
     if columns.unusual.any():
