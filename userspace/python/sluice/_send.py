@@ -429,7 +429,11 @@ class Sender(Tally, Pipeline):
         return result
 
     def send_all(self, data: Any, rules: Rules, guard: Guard, check: bool) -> None:
-        for _ in self.passes(data, rules, is_iterator(data)):
+        stored = self.tracked.stored
+        for done, _ in enumerate(self.passes(data, rules, is_iterator(data))):
+            if done and self.connection and not self.history:  # the next hello lets the resent rows close their gap
+                self.connection.close()
+                self.connection, self.tracked.stored = None, stored
             try:
                 self.run(data, rules, guard, check)
             except UnavailableError as e:
