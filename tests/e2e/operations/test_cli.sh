@@ -238,7 +238,7 @@ vendor=(--type trade --time-unit us --map exchange=source --map side=aggressor -
 exits 4 send_piped "$work/vendor.csv" "${vendor[@]}"
 says 'line 3: the input ends within this row'
 says '^accepted +1$'
-exits 0 send_piped "$work/vendor.csv" "${vendor[@]}" --take-last-row
+exits 0 send_piped "$work/vendor.csv" "${vendor[@]}" --take-last-row --overlap
 says '^accepted +1$'
 says '^duplicates +1$'
 exits 0 sluice send --csv "$work/vendor.csv" "${vendor[@]}"
