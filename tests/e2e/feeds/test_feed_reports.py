@@ -82,6 +82,9 @@ def test_warnings() -> None:
                 answer = requests.get(f"http://{address}/events", {key: value}, timeout=WAIT_S)
                 expect_equal(warned + ["Sluice-Gaps" in answer.headers], [value == own] * 3, value)
                 url = f"http://{address}/gaps"
+                if value == "y":
+                    expect_equal(requests.get(url, {key: value}, timeout=WAIT_S).status_code, 400, "an unknown source")
+                    continue
                 listed = [len(requests.get(url, {key: value, "show": show}, timeout=WAIT_S).json()[name])
                           for show, name in (("open", "gaps"), ("runs", "runs"))]
                 expect_equal(listed, [int(value == own)] * 2, "/gaps for " + value)
