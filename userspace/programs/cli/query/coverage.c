@@ -38,12 +38,12 @@ int coverage_main(int argc, char **argv)
                                       .request.what = sluice_v1_QueryRequest_What_COVERAGE };
     static struct flag shared[sizeof query_flags / sizeof *query_flags] = { { .help =
                                                                                   "Options:" } };
-    const struct command_line command = { .name = "coverage",
-                                          .about = about,
-                                          .flags = { shared, own_flags, read_point_flags,
-                                                     CLI_FLAGS },
-                                          .more = examples,
-                                          .arguments = true };
+    static const struct command_line command = { .name = "coverage",
+                                                 .about = about,
+                                                 .flags = { shared, own_flags, read_point_flags,
+                                                            CLI_FLAGS },
+                                                 .more = examples,
+                                                 .arguments = true };
 
     for (size_t i = 0, n = 1; i < sizeof query_flags / sizeof *query_flags; i++)
         if (command_line_choice(SHARED_FLAGS, query_flags[i].name) >= 0)
