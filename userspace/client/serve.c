@@ -196,7 +196,7 @@ static int serve_write(struct sluice_client *c)
     }
 }
 
-/* What a ping says of the run, if no batch waits for its receipt. */
+/* Returns if_idle if the run has stored events and no batch waits, or else BUSY. */
 static sluice_v1_Ping_Presence presence(struct sluice_client *c, sluice_v1_Ping_Presence if_idle)
 {
     pthread_mutex_lock(&c->mutex);

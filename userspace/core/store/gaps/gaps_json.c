@@ -112,7 +112,7 @@ static json_t *entry_json(const sluice_v1_GapsResponse *page, pb_size_t i,
                     MEMBER("sources", sources));
 }
 
-/* What the first page says of the request. */
+/* Puts the first page's verdict on the request into JSON. */
 static json_t *verdict_json(const sluice_v1_GapsResponse *page, const sluice_v1_GapsRequest *q)
 {
     const bool is_tracked = !page->is_untracked;

@@ -400,7 +400,7 @@ static void list_run(const struct cluster_gaps *g, const sluice_v1_ProducerRun *
     }
 }
 
-/* What is known of the names and the range of a request. */
+/* Collects the facts about a request's names and range. */
 struct search {
     const sluice_v1_GapsRequest *q;
     const char *wanted;
