@@ -1,14 +1,12 @@
 # Sluice. `make` builds release; `make help` lists the targets.
 #
 # BUILD=release|debug|asan|tsan|fuzz picks the flags; everything made goes to build/$(BUILD).
-# PLANT=name builds one planted bug (tests/planted.txt) into build/$(BUILD)-name: a check must fail there.
 # WERROR=1 makes warnings errors, as CI does. DEBUG=1 gives the release build debug information, as packages have.
 # SYSROOT and ARCH: for another machine than this (deploy/cross.sh), into build/$(BUILD)-$(ARCH).
 
 BUILD ?= release
-PLANT ?=
 SYSROOT ?=
-OUT   := build/$(BUILD)$(if $(PLANT),-$(PLANT))$(if $(SYSROOT),-$(ARCH))
+OUT   := build/$(BUILD)$(if $(SYSROOT),-$(ARCH))
 GEN   := $(OUT)/gen
 
 # A newer compiler has new warnings, and they must not stop a user's build.
@@ -74,7 +72,7 @@ PKG_LIBS   := -Wl,--push-state,--as-needed $(call pkg,--libs,$(LINKED) libnghttp
 
 # Each group of userspace/ is a root for includes, so no two groups may have a folder of the same name.
 ROOTS    := . userspace $(addprefix userspace/,common core services programs)
-CPPFLAGS := -D_GNU_SOURCE $(ROOTS:%=-I%) -isystem $(GEN) $(PKG_CFLAGS) $(if $(PLANT),-DPLANT_$(PLANT))
+CPPFLAGS := -D_GNU_SOURCE $(ROOTS:%=-I%) -isystem $(GEN) $(PKG_CFLAGS)
 CFLAGS   := $(CSTD) $(WARN) $(MARCH) $(HARDEN) $(CFLAGS_$(BUILD)) -MD -MP
 LDFLAGS  := -pie -Wl,-z,relro,-z,now $(LDFLAGS_$(BUILD)) $(if $(SYSROOT),--sysroot=$(SYSROOT))
 LDLIBS    = -lprotobuf-nanopb $(PKG_LIBS) -lm -lpthread
@@ -82,7 +80,7 @@ LDLIBS    = -lprotobuf-nanopb $(PKG_LIBS) -lm -lpthread
 # The programs for the kernel: the same for every BUILD. x86 headers ask for the machine's name.
 BPF_CC     := $(CLANG)
 BPF_CFLAGS := $(CSTD) -O2 -g -Wall -Wextra $(STRICT) -Wno-unused-parameter -target bpf -mcpu=v3 -D__$(ARCH)__ \
-              -I$(SYSROOT)/usr/include/$(ARCH)-linux-gnu $(if $(PLANT),-DPLANT_$(PLANT))
+              -I$(SYSROOT)/usr/include/$(ARCH)-linux-gnu
 # Ubuntu's bpftool in PATH works only with the running kernel's package, but that of any kernel will do here.
 BPFTOOL    := $(or $(lastword $(wildcard /usr/lib/linux-tools/*/bpftool)), \
                 $(shell PATH="$$PATH:/usr/sbin:/sbin" command -v bpftool),bpftool)
@@ -390,7 +388,7 @@ bench-page: clients ## measure for docs/reference/performance.md and the README,
 build/commit-%/build/release/sluiced:
 	@rm -rf build/commit-$* && mkdir -p build/commit-$*
 	@git archive -o build/commit-$*.tar $* && tar -xf build/commit-$*.tar -C build/commit-$* && rm build/commit-$*.tar
-	@$(MAKE) -s -j$$(nproc) -C build/commit-$* BUILD=release PLANT= WERROR= all >/dev/null
+	@$(MAKE) -s -j$$(nproc) -C build/commit-$* BUILD=release WERROR= all >/dev/null
 
 bench-release: build/commit-$(RELEASE)/build/release/sluiced ## measure this build and the commit RELEASE (default: the last release) in pairs
 	@$(MAKE) -s -j$$(nproc) BUILD=release all build/release/bench/bench_release

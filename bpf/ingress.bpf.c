@@ -162,11 +162,9 @@ static __always_inline __u32 source_rule(const struct facts *f, struct xdp_cpu *
 {
     __u32 rule;
 
-    if (!shadow && cpu->source.half[1] == f->source.half[1] &&
-#ifndef PLANT_XDP_CACHE_STALE
-        cpu->word == f->word && cpu->address_changes == f->address_changes &&
-#endif
-        cpu->source.half[0] == f->source.half[0] && cpu->ipv4 == f->ipv4)
+    if (!shadow && cpu->source.half[1] == f->source.half[1] && cpu->word == f->word &&
+        cpu->address_changes == f->address_changes && cpu->source.half[0] == f->source.half[0] &&
+        cpu->ipv4 == f->ipv4)
         return cpu->rule;
     /* Two calls in a row, not nested ones: Linux 6.1 rounds each function's stack up to 32 bytes,
      * and a chain of calls may take 512. */

@@ -107,9 +107,6 @@ static __always_inline int walk_bad(struct walk *w)
 {
     if (w->batch && w->event_end != 0) {
         walk_event_is(w, 0);
-#ifdef PLANT_XDP_BROKEN_LAST
-        return 0;
-#endif
         return walk_is_over(w);
     }
     w->status = WALK_MALFORMED;
@@ -146,10 +143,8 @@ static __always_inline int walk_step(struct walk *w, const __u8 *data, const __u
     } else {
         return walk_bad(w);
     }
-#ifndef PLANT_XDP_LENGTH_UNCHECKED
     if (bytes > end - at)
         return walk_bad(w);
-#endif
     if (field == 1 && wire == 0 && (w->event_end != 0 || (!w->batch && w->events == 0))) {
         if (w->event_end == 0)
             w->event_end = at; /* a single event: on with its other fields */

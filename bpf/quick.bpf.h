@@ -126,9 +126,6 @@ static __always_inline int quick_walk(const __u8 *event, const __u8 *end, __u64 
             break;
         BOUNDED(at, QUICK_BYTES);
     }
-#ifdef PLANT_XDP_LENGTH_UNCHECKED
-    at = at > bytes ? bytes : at;
-#endif
     return at == bytes ? REASON_NONE : at > bytes ? REASON_EVENT_MALFORMED : QUICK_NO;
 }
 
@@ -154,10 +151,8 @@ static __always_inline int quick_flow(struct xdp_cpu *cpu, const struct xdp_cont
                            : LOAD_RAW(__u32, ip + 20) | (__u64)LOAD_RAW(__u32, ip + 36) << 32;
     const struct xdp_flow *f = flow_of(cpu, addresses);
 
-#ifndef PLANT_XDP_CACHE_STALE
     if (f->word != word || f->address_changes != *(const volatile __u32 *)&c->address_changes)
         return 0;
-#endif
     if (f->addresses != addresses || f->kind != flow_kind(mac, LOAD_RAW(__u16, udp + 2), ipv4))
         return 0;
     return ipv4 || (f->source.half[0] == LOAD_RAW(__u64, ip + 8) &&

@@ -176,9 +176,6 @@ struct cluster {
     bool has_adopted;          /* a base of other nodes, with which the log is yet to be opened */
     uint64_t committed_before; /* the highest index known as committed when the engine stopped */
     uint64_t newer_epoch;      /* that this node has heard of; 0: none */
-#ifdef PLANT_PROMISE_NOT_KEPT
-    bool promised_here; /* by this process */
-#endif
 
     /* raft/version.c and node/upgrade.c */
     _Atomic uint16_t writes; /* formats up to this version may be written; it never falls */

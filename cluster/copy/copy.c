@@ -286,14 +286,10 @@ static int put_record(struct copying *k, const struct record_header *h)
 static int copy_records(struct copying *k, bool last)
 {
     const struct record_header *h;
-    uint64_t wanted = k->c->last;
     enum scan_result r = SCAN_RECORD;
     int e = 0;
 
-#ifdef PLANT_COPY_ONE_SHORT
-    wanted--;
-#endif
-    while (e == 0 && k->scan.index <= wanted &&
+    while (e == 0 && k->scan.index <= k->c->last &&
            (k->mark.cut_from == 0 || k->scan.index < k->mark.cut_from) &&
            (r = scan_next(&k->scan, &h)) == SCAN_RECORD) {
         note_record(k, h);

@@ -41,11 +41,6 @@
 #define LOCK_NAME      "LOCK"
 #define RESERVED_NAMES "names.tmp."
 #define READS_MAX      64u /* heads.c has that many */
-#ifdef PLANT_LOG_NO_DSYNC
-#define DSYNC_FLAG 0
-#else
-#define DSYNC_FLAG O_DSYNC
-#endif
 
 struct disk_real {
     struct disk disk;
@@ -67,7 +62,7 @@ static struct disk_real *real_of(struct disk *d) { return (struct disk_real *)d;
 static int real_open_file(struct disk *d, const char *name, bool create)
 {
     struct disk_real *u = real_of(d);
-    int flags = (u->read_only ? O_RDONLY : O_RDWR) | O_CLOEXEC | DSYNC_FLAG;
+    int flags = (u->read_only ? O_RDONLY : O_RDWR) | O_CLOEXEC | O_DSYNC;
     int fd;
 
     assert(strchr(name, '/') == NULL);

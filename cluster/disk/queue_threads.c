@@ -71,9 +71,6 @@ static int carry_out(const struct disk_request *r)
         n = r->kind == DISK_REQUEST_WRITE ? pwrite(r->file, r->buf, r->bytes, (off_t)r->offset)
                                           : pread(r->file, r->buf, r->bytes, (off_t)r->offset);
     } while (n < 0 && errno == EINTR);
-#ifdef PLANT_THREAD_SHORT_WRITE
-    n = n > 0 && r->kind == DISK_REQUEST_WRITE ? (ssize_t)r->bytes : n;
-#endif
     return n < 0 ? -errno : (int)n;
 }
 

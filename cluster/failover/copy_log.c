@@ -159,10 +159,6 @@ static int search_turn(struct cluster *c, uint64_t now_ns)
         return probed(c, r->target_digest);
     if (c->shared + 1 < r->differs)
         return ask(c, r->probe + 1, r->probe + 1, PROBE_BYTES, now_ns);
-#ifdef PLANT_NO_ROLLBACK
-    r->copy = COPY_CUT;
-    return 1;
-#endif
     if (log_persisted_index(c->log) < log_last_index(c->log))
         return 0;
     r->copy = log_last_index(c->log) > c->shared ? COPY_SET_ASIDE : COPY_FETCH;
@@ -241,12 +237,6 @@ static int cut_turn(struct cluster *c, uint64_t now_ns)
         r->retry_ns = now_ns + ROOM_NS;
         return 0;
     }
-#ifdef PLANT_NO_ROLLBACK
-    if (c->shared >= c->origin.index) {
-        r->copy = COPY_FETCH;
-        return log_last_index(c->log) > c->shared ? propose_cut(c, c->shared + 1) : 1;
-    }
-#endif
     c->log_changed = true; /* from the first step of the roll-back on */
     e = roll_back(c);
     if (e == -ENOSPC || e == -EDQUOT) {

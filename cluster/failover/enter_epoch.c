@@ -176,12 +176,6 @@ static int promise(struct cluster *c, uint64_t epoch, uint64_t attempt)
     c->state.attempt = attempt;
     recovery_forget(c);
     c->recovery->rejoins = false;
-#ifdef PLANT_PROMISE_NOT_KEPT
-    c->promised_here = true;
-#endif
-#ifdef PLANT_PROMISE_UNSAVED
-    return 0;
-#endif
     return state_write(c);
 }
 
@@ -445,9 +439,6 @@ bool recovery_hears(struct cluster *c, uint16_t from, uint32_t type, uint64_t ep
         r->newer_from = from;
         r->newer_asked = false;
     }
-#ifdef PLANT_EPOCH_IGNORED
-    return !c->fenced || type == PEER_FETCH || type == PEER_FETCHED || type == PEER_RECOVER;
-#endif
     if (type == PEER_FETCHED && epoch != started(c) && c->repairing)
         return repair_hears(c, epoch);
     if (type == PEER_FETCHED && epoch != started(c))

@@ -325,9 +325,6 @@ int rewind_begin(struct cluster *c, uint64_t now_ns)
     struct rewind *w = &c->recovery->rewind;
 
     assert(c->fenced && !c->raft_open && c->config.log.base.index > 0 && w->last == 0);
-#ifdef PLANT_FREED_STAYS_FENCED
-    return 0;
-#endif
     if (now_ns < w->again_ns || c->engine->checkpoint_writing ||
         log_persisted_index(c->log) < log_last_index(c->log))
         return 0;

@@ -143,9 +143,6 @@ void block_reseal(struct block *b, void *scratch)
     assert(at + kept <= BLOCK_BUFFER_BYTES);
     if (kept == 0)
         return;
-#ifdef PLANT_CONFLICT_FORGOTTEN
-    return;
-#endif
     memcpy(b->buf + at, scratch, kept);
     for (uint32_t i = 0; i < b->events; i++) {
         if (!is_kept_aside(b, i))

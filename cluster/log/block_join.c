@@ -133,9 +133,6 @@ struct block *block_split(struct block *joined, void *scratch)
         if (part->accepted > 0 && part->accepted < part->events)
             block_reseal(part, scratch);
         part->first_slot = slot;
-#ifdef PLANT_GROUP_COUNTS_DUPLICATES
-        part->first_slot = first;
-#endif
         slot += part->accepted;
         first += part->events;
     }

@@ -79,10 +79,8 @@ const char *record_check_payload(const struct record_header *h)
     size_t used = LOG_HEADER_BYTES + h->agreed.payload_bytes;
     size_t all = record_bytes(h->agreed.payload_bytes);
 
-#ifndef PLANT_LOG_SKIP_CRC
     if (crc32c(0, p + LOG_HEADER_BYTES, h->agreed.payload_bytes) != h->payload_crc)
         return "the payload's CRC does not match";
-#endif
     if (used < all && (p[used] != 0 || memcmp(p + used, p + used + 1, all - used - 1) != 0))
         return "the bytes behind the payload are not zero";
     return NULL;

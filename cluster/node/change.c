@@ -663,10 +663,8 @@ int change_turn(struct cluster *c, uint64_t now_ns)
     case CHANGE_BEGINS:
         if (change_now_ms(c) >= h->deadline_ms)
             return change_end(c, -ETIMEDOUT, "not begun in time; ask again");
-#ifndef PLANT_GUARD_BARRIER
         if (c->lead != LEAD_READY)
             return 0;
-#endif
         joining_begin(c);
         e = change_audit(c, "", 0, &h->joining);
         h->has_begun = e == 1;

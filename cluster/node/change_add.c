@@ -121,9 +121,6 @@ static int catch_up(struct cluster *c, uint16_t node)
         return CHANGE_WAITS;
     }
     snprintf(h->waits, sizeof h->waits, "node %u does not have the log yet", node);
-#ifdef PLANT_CATCH_UP_SKIPPED
-    return CHANGE_DONE;
-#endif
     c->promotes = true;
     (void)raft_catch_up(&c->raft, node, &status);
     if (h->catching_up != node || status == RAFT_CATCH_UP_ABORTED) {

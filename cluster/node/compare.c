@@ -148,9 +148,6 @@ static enum compare_answer compare_one(struct comparer *p, const struct compare_
     struct wire first = { 0 };
     int e = read_first(p, now, &first);
 
-#ifdef PLANT_MEANING_IS_BYTES
-    return COMPARE_OTHER;
-#endif
     if (e < 0 && e != -EAGAIN && e != -EINPROGRESS)
         report_every(&limit, 60 * NS_PER_S, REPORT_WARN, "compare",
                      "index %" PRIu64 " cannot be read, to compare an event with it: %s",

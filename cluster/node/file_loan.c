@@ -213,10 +213,8 @@ static int take_piece(void *arg, const void *body, size_t bytes)
 
     if (bytes < sizeof(struct file_stamp))
         return -EBADMSG;
-#ifndef PLANT_LOAN_MIXES_FILES
     if (memcmp(&p->loan->stamp, body, sizeof(struct file_stamp)) != 0)
         return -ESTALE;
-#endif
     if (bytes - sizeof(struct file_stamp) != p->bytes)
         return -EBADMSG;
     memcpy(p->data, (const uint8_t *)body + sizeof(struct file_stamp), p->bytes);

@@ -266,9 +266,6 @@ static void do_status(const struct node_caller *to, const sluice_v1_NodeStatusRe
 /* A failover may have cut all that a request was computed from. */
 bool node_shares_epoch(const struct node_caller *to)
 {
-#ifdef PLANT_REQUEST_CROSSES_EPOCH
-    return true;
-#endif
     if (to->epoch == 0 || to->epoch == to->c->state.term >> CLUSTER_EPOCH_SHIFT)
         return true;
     node_refuse(to, -ESTALE, "a failover has begun another epoch meanwhile: ask again");

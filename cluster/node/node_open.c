@@ -124,9 +124,6 @@ static int node_look_for_entry(struct cluster *c)
     const void *payload;
     int e;
 
-#ifdef PLANT_BEGINNING_FORGOTTEN
-    return 0;
-#endif
     if (c->config.peering == NULL || !c->segments_found || c->state.bootstrapped)
         return 0;
     e = c->disk->ops->open(c->disk, BASE_NAME, false);
@@ -283,9 +280,6 @@ static int node_check_replayed(struct cluster *c)
     char rot[LOG_ERROR_BYTES];
     int e = 0;
 
-#ifdef PLANT_REPLAY_UNCHECKED
-    return 1;
-#endif
     if (from <= c->origin.index && from < log_segment_first(c->log))
         e = log_check_segments(c->disk, from, c->origin.index, c->config.log.segment_bytes,
                                &damage);
@@ -331,9 +325,6 @@ static int node_replay(struct cluster *c)
  * files are gone now, but a reader that has one open would go on reading it. */
 static void node_note_base(struct cluster *c)
 {
-#ifdef PLANT_BASE_KEEPS_READERS
-    return;
-#endif
     if (c->has_adopted)
         atomic_fetch_add_explicit(&c->history_public, 1, memory_order_release);
     c->has_adopted = false;
@@ -500,9 +491,7 @@ static void on_log_cut(struct cluster *c)
     if (repair_is_pending(c)) /* the damage may outlast the cut */
         cluster_want_scrub(c, c->repair->damage.first);
     repair_log_cut(c);
-#ifndef PLANT_READ_AHEAD_KEPT
     fetch_log_cut(c);
-#endif
 }
 
 static const struct node_control node_control = {

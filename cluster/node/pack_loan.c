@@ -209,9 +209,7 @@ static int copy(struct attempt *a)
     e = e ?: packed_open(&p, a->disk, a->disk->tiers->cache, &a->pack.name, PACK_LOAN_TEMPORARY);
     if (e == 0 && !has_own_key(p->pack))
         e = -ENOKEY;
-#ifndef PLANT_COPY_UNVERIFIED
     e = e ?: packed_verify(p, true, on_checked, a);
-#endif
     if (e == 0) {
         a->pack.pack = p->pack;
         e = hand_over(a);

@@ -54,11 +54,9 @@ static void begin_term(struct decision *d)
     *d->l = (struct table_lease){ .term = d->c->state.term };
     if (d->c->members_changed_ns != 0 && d->members > 1)
         d->l->strangers_until_ns = d->c->members_changed_ns + TABLE_LEASE_NS + MARGIN_NS;
-#ifndef PLANT_LEASE_FORGOTTEN
     for (unsigned i = 0; i < d->members; i++)
         candidate_of(d, d->member[i].node)->writes_until_ns =
             d->now_ns + TABLE_LEASE_NS + MARGIN_NS;
-#endif
     for (unsigned i = 0; i < d->members; i++) {
         struct table_candidate *x = candidate_of(d, d->member[i].node);
 
@@ -165,9 +163,6 @@ static uint16_t choose(struct decision *d)
 
 static bool others_have_stopped(const struct decision *d, uint16_t node)
 {
-#ifdef PLANT_LEASE_OVERLAPS
-    return true;
-#endif
     EACH_CANDIDATE(x, d->l)
     {
         if (x->node != node && d->now_ns < x->writes_until_ns)

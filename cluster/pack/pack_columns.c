@@ -255,9 +255,6 @@ bool pack_rebuild(const struct pack_frame *f, const uint8_t *hash_key, pack_reco
         used += roundup(r->payload_bytes, 8);
         offset += record_bytes(r->payload_bytes);
     }
-#ifdef PLANT_PACK_SKIP_CHAIN
-    hash_key = NULL;
-#endif
     if (hash_key == NULL)
         memcpy(range.after, f->range.after, SHA256_BYTES);
     return memcmp(&range, &f->range, sizeof range) == 0;

@@ -170,9 +170,6 @@ void peers_reopened(struct peers *p)
  * themselves. */
 static bool are_foreign(const struct cluster *c, const struct member *m, int n)
 {
-#ifdef PLANT_COPY_CALLS_OLD
-    return false;
-#endif
     for (int i = 0; i < n; i++) {
         if (m[i].node == c->config.node &&
             memcmp(m[i].directory_id, c->state.directory_id, sizeof m[i].directory_id) == 0)

@@ -94,9 +94,6 @@ int app_roll_back(struct cluster *c, uint64_t last)
     int e;
 
     assert(!c->engine->app_open);
-#ifdef PLANT_DEDUPE_NOT_ROLLED_BACK
-    return 0;
-#endif
     if (c->engine->kept.is && c->engine->kept.applied <= last && c->engine->app_covered <= last)
         return 0;
     app_drop(c);

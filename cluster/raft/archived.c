@@ -41,10 +41,8 @@ uint64_t archived_settled(struct cluster *c)
 {
     uint64_t index = committed_here(c);
 
-#ifndef PLANT_SETTLED_IN_ONE_REGION
     if (index > 0 && !region_keeps(c, index))
         index = c->engine->region.index;
-#endif
     return segment_end_before(c, index);
 }
 

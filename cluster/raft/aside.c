@@ -47,9 +47,6 @@ static bool has_to_wait(const struct cluster *c, const struct block *b)
         return false;
     if (b->late)
         return c->engine->aside.lookups >= LATE_LOOKUPS_MAX;
-#ifdef PLANT_ASIDE_OVERTAKEN
-    return false;
-#endif
     for (const struct block *a = c->engine->aside.first; a != NULL; a = a->aside) {
         if (!a->late && is_of_one_maker(a, b))
             return true;

@@ -264,9 +264,6 @@ void commit_withdraw(struct cluster *c, uint64_t from)
             continue;
         if (b->index >= from)
             c->app.withdraw(c->app.arg, b);
-#ifdef PLANT_WITHDRAW_FORGOTTEN
-        continue;
-#endif
         /* All of its events were appended, so the next leader can get the block as it is. If the
          * entry is in that leader's log anyway, it finds duplicates. */
         if (b->accepted == b->events && b->worker != FORWARDED_WORKER) {
@@ -302,10 +299,8 @@ bool commit_abandon(struct cluster *c)
     for (struct block *b = c->engine->answers; b != NULL; b = b->next) {
         if (forward_waits(b) || b->wait_index <= c->applied_index)
             continue;
-#ifndef PLANT_ABANDONED_KEPT
         if (b->index > c->applied_index)
             c->app.withdraw(c->app.arg, b);
-#endif
         if (is_of_worker(b))
             c->engine->events_doubtful += b->accepted; /* they may be committed yet */
         propose_refuse(b, sluice_v1_Reason_NOT_LEADER);
@@ -373,16 +368,6 @@ int commit_turn(struct cluster *c)
 {
     int applied, answered;
 
-#ifdef PLANT_RECEIPT_EARLY
-    for (struct block *b = c->engine->answers; b != NULL; b = b->next)
-        b->wait_index = forward_waits(b) ? b->wait_index : 0;
-#endif
-#ifdef PLANT_FORWARD_EARLY
-    for (struct block *b = c->engine->answers; b != NULL; b = b->next) {
-        if (b->worker == FORWARDED_WORKER)
-            b->wait_index = 0;
-    }
-#endif
     applied = commit_entries(c);
     if (applied < 0)
         return applied;

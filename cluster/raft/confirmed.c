@@ -117,9 +117,6 @@ int confirmed_told(struct cluster *c, uint16_t from, const void *body, size_t by
         return -EBADMSG;
     if (!c->raft_open || c->engine->lacks != 0 || !is_lost(c, from, p))
         return 0;
-#ifdef PLANT_CONFIRMED_FORGOTTEN
-    return 0;
-#endif
     c->engine->lacks = p->index;
     return 0;
 }
@@ -161,8 +158,5 @@ void confirmed_started(struct cluster *c)
 
 bool confirmed_may_vote(const struct cluster *c)
 {
-#ifdef PLANT_VOTES_AT_ONCE
-    return true;
-#endif
     return node_now_ns(c) / NS_PER_MS >= c->engine->votes_ms;
 }

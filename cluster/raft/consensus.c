@@ -159,12 +159,8 @@ int consensus_step(struct cluster *c, struct raft_event *event)
     if (update.flags & (RAFT_UPDATE_CURRENT_TERM | RAFT_UPDATE_VOTED_FOR)) {
         c->state.term = raft_current_term(&c->raft);
         c->state.voted_for = raft_voted_for(&c->raft);
-#ifndef PLANT_TERM_NOT_PUBLISHED
         liveness_publish(c);
-#endif
-#ifndef PLANT_VOTE_UNSAVED
         e = state_write(c);
-#endif
         save_ms = node_now_ns(c) / NS_PER_MS - event->time;
         if (e < 0 && (update.flags & RAFT_UPDATE_ENTRIES) && event->type == RAFT_RECEIVE)
             raft_free(update.entries.batch[0].batch);
@@ -301,11 +297,9 @@ static void consensus_tune(struct cluster *c)
     raft_seed(&c->raft, seed);
     raft_set_election_timeout(&c->raft, election_ms);
     raft_set_heartbeat_timeout(&c->raft, election_ms / 5);
-#ifndef PLANT_GUARD_OFFER
     /* E20: the engine repeats a lost offer of a snapshot after half a minute, since it may send
      * much data. Ours is a few bytes. */
     raft_set_install_snapshot_timeout(&c->raft, 4 * election_ms);
-#endif
     raft_set_pre_vote(&c->raft, true);
     raft_set_max_inflight_entries(&c->raft, INFLIGHT_MAX);
 }
@@ -518,9 +512,6 @@ int consensus_submit(struct cluster *c, enum log_type type, const void *payload,
 
 int consensus_persisted(struct cluster *c, uint64_t index)
 {
-#ifdef PLANT_PERSISTED_EARLY
-    index = log_last_index(c->log);
-#endif
     struct raft_event event = { .type = RAFT_PERSISTED_ENTRIES, .persisted_entries = { index } };
 
     if (index <= c->raft.last_stored || c->raft.snapshot.installing)

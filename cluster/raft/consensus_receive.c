@@ -80,9 +80,6 @@ static int settle_change(struct cluster *c, const struct raft_message *m, uint64
     uint64_t pending;
     int e = feed(c, m, NULL);
 
-#ifdef PLANT_CHANGE_UNSETTLED
-    return e;
-#endif
     pending = c->raft.configuration_uncommitted_index;
     if (e < 0 || !follows(c, a) || pending == 0 || pending > a->prev_log_index ||
         consensus_term(c, a->prev_log_index + 1) == term)

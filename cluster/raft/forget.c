@@ -122,10 +122,6 @@ int forget_write_base(struct cluster *c, struct cluster_checkpoint *k)
     if (e == 0)
         e = m->archived_first > 0 ? tiers_set_first(c->disk, m->archived_first)
                                   : tiers_raise_first(c->disk, m->index + 1);
-#ifdef PLANT_BASE_AFTER
-    if (e == 0)
-        e = log_prune_disk(c->disk, &b.at);
-#endif
     if (e == 0)
         e = base_write(c->disk, &b);
     free(b.state);

@@ -475,11 +475,6 @@ static struct block *find_waiting(const struct cluster *c, const struct peer_for
 {
     struct block *b = c->engine->answers;
 
-#ifdef PLANT_FORWARD_WRONG_BLOCK
-    while (b != NULL && !(forward_waits(b) && b->forward.sent && b->events == h->events))
-        b = b->next;
-    return b;
-#endif
     if (h->process != c->engine->forward.process)
         return NULL;
     while (b != NULL && b->forward.id != h->id)

@@ -237,9 +237,6 @@ void forward_refused(struct cluster *c, const struct block *b)
 
 bool forward_would_overtake(const struct block *b)
 {
-#ifdef PLANT_FORWARD_OVERTAKES_REFUSED
-    return false;
-#endif
     return b->worker == FORWARDED_WORKER && ((const struct room *)b)->follows_refusal;
 }
 
@@ -309,9 +306,6 @@ static bool is_in_place(const struct cluster *c, struct forward_peer *p,
     const bool follows =
         p->process == h->process && p->term == c->state.term && p->next != 0 && p->next == h->place;
 
-#ifdef PLANT_FORWARD_OVERTAKES
-    return true;
-#endif
     if (h->place == PEER_PLACE_LATE) {
         p->next = p->process == h->process ? p->next : 0;
         return true;

@@ -26,9 +26,7 @@ int guard_start_term(struct cluster *c, bool sole_voter)
     if ((c->state.term & counter_max) == counter_max)
         return cluster_fail(c, -EOVERFLOW, "the terms of epoch %" PRIu64 " are used up",
                             c->state.term >> CLUSTER_EPOCH_SHIFT);
-#ifndef PLANT_GUARD_TERM
     c->state.term++;
-#endif
     c->state.voted_for = c->config.node;
     assert(c->state.term >> CLUSTER_EPOCH_SHIFT > 0);
     return state_write(c);
@@ -73,7 +71,6 @@ bool guard_epoch(const struct cluster *c, const struct raft_message *m)
 void guard_vote_begin(struct cluster *c, struct guard_vote *g)
 {
     *g = (struct guard_vote){ .server = NULL };
-#ifndef PLANT_GUARD_VOTE
     struct raft_server *self = NULL;
 
     for (unsigned i = 0; i < c->raft.configuration.n; i++) {
@@ -102,7 +99,6 @@ void guard_vote_begin(struct cluster *c, struct guard_vote *g)
         raft_free(c->raft.follower_state.current_leader.address);
         c->raft.follower_state.current_leader.address = NULL;
     }
-#endif
 }
 
 void guard_vote_end(struct cluster *c, const struct guard_vote *g)
@@ -124,9 +120,6 @@ void guard_vote_end(struct cluster *c, const struct guard_vote *g)
  * with a CHANGE, so a log that reaches this node's epoch has the members of its cluster. */
 bool guard_has_epoch(const struct cluster *c)
 {
-#ifdef PLANT_GUARD_EPOCH
-    return true;
-#endif
     return log_last_index(c->log) == 0 ||
            log_last_term(c->log) >> CLUSTER_EPOCH_SHIFT == c->state.term >> CLUSTER_EPOCH_SHIFT;
 }
@@ -136,9 +129,6 @@ bool guard_has_epoch(const struct cluster *c)
  * itself then, but it still votes: see guard_vote_begin(). */
 bool guard_may_lead(struct cluster *c)
 {
-#ifdef PLANT_GUARD_ROOM
-    return true;
-#endif
     assert(c->engine->appended_n <= c->engine->appended_max);
     return guard_has_epoch(c) && propose_room(c, 0) == 0;
 }
@@ -149,9 +139,6 @@ bool guard_may_lead(struct cluster *c)
  * the last attempt. */
 void guard_candidate_timeout(struct cluster *c)
 {
-#ifdef PLANT_GUARD_CANDIDATE
-    return;
-#endif
     if (c->raft.state == RAFT_CANDIDATE)
         c->raft.candidate_state.in_pre_vote = true;
 }
@@ -162,9 +149,6 @@ static void guard_hint(const struct cluster *c, struct raft_append_entries_resul
 {
     uint64_t at = r->rejected, term = consensus_term(c, at);
 
-#ifdef PLANT_GUARD_HINT
-    return;
-#endif
     if (term == 0)
         return;
     while (at > c->commit_index && consensus_term(c, at) == term)
@@ -200,10 +184,8 @@ void guard_answer(const struct cluster *c, bool stale, struct raft_message *m)
     if (m->type == RAFT_APPEND_ENTRIES_RESULT) {
         struct raft_append_entries_result *r = &m->append_entries_result;
 
-#ifndef PLANT_GUARD_STALE
         if (stale)
             r->last_log_index = 0;
-#endif
         if (!stale && c->raft.snapshot.installing)
             guard_installing(c, r);
         else if (!stale && r->rejected != 0)
@@ -211,12 +193,7 @@ void guard_answer(const struct cluster *c, bool stale, struct raft_message *m)
     } else if (m->type == RAFT_REQUEST_VOTE_RESULT) {
         struct raft_request_vote_result *r = &m->request_vote_result;
 
-        bool denied = r->pre_vote && !r->vote_granted;
-
-#ifdef PLANT_GUARD_PREVOTE
-        denied = false;
-#endif
-        if (denied && r->term < c->state.term)
+        if (r->pre_vote && !r->vote_granted && r->term < c->state.term)
             r->term = c->state.term;
     }
 }
@@ -228,9 +205,6 @@ void guard_rejection(const struct cluster *c, struct raft_message *m)
     struct raft_append_entries_result *r = &m->append_entries_result;
     raft_index match;
 
-#ifdef PLANT_GUARD_REJECTION
-    return;
-#endif
     if (r->rejected == 0 || !consensus_leads(c) || r->term != c->state.term ||
         raft_match_index(&c->raft, m->server_id, &match) != 0)
         return;
@@ -249,9 +223,6 @@ uint64_t guard_timeout_ms(const struct cluster *c, uint64_t now_ms)
 {
     uint64_t at = raft_timeout(&c->raft);
 
-#ifdef PLANT_GUARD_TIMER
-    return at;
-#endif
     if (consensus_leads(c) && at < c->engine->ticked_ms + 2 * c->raft.heartbeat_timeout)
         at = c->engine->ticked_ms + 2 * c->raft.heartbeat_timeout;
     return at > now_ms ? at : now_ms + 1;
@@ -316,12 +287,10 @@ bool guard_change(const struct cluster *c, const uint16_t *except, unsigned exce
     const struct raft *r = &c->raft;
 
     assert(consensus_leads(c));
-#ifndef PLANT_GUARD_BARRIER
     if (c->lead != LEAD_READY) {
         snprintf(ret_why, bytes, "this node has just begun to lead");
         return false;
     }
-#endif
     if (r->configuration_uncommitted_index != 0 || r->leader_state.promotee_id != 0 ||
         raft_transferee(r) != 0) {
         snprintf(ret_why, bytes, "another change is not complete");
@@ -337,18 +306,14 @@ bool guard_change(const struct cluster *c, const uint16_t *except, unsigned exce
         (void)raft_match_index(r, s->id, &match);
         if (s->role != RAFT_VOTER || s->id == r->id || is_excepted)
             continue;
-#ifndef PLANT_CHANGE_UNHEALTHY
         if (!guard_healthy(c, (uint16_t)s->id)) {
             snprintf(ret_why, bytes, "node %llu does not answer", s->id);
             return false;
         }
-#endif
-#ifndef PLANT_CHANGE_UNSETTLED
         if (match < r->configuration_committed_index) {
             snprintf(ret_why, bytes, "node %llu does not have the last change yet", s->id);
             return false;
         }
-#endif
     }
     return true;
 }
@@ -371,9 +336,6 @@ void guard_demotion(const struct cluster *c, struct raft_message *m)
     const uint64_t change = r->configuration_uncommitted_index;
 
     assert(m->type == RAFT_APPEND_ENTRIES);
-#ifdef PLANT_DEMOTION_TOLD
-    return;
-#endif
     if (change > raft_commit_index(r) && a->prev_log_index + a->n_entries >= change &&
         guard_votes_in(&r->configuration_committed, m->server_id) &&
         !guard_votes_in(&r->configuration, m->server_id))
@@ -389,9 +351,6 @@ int guard_grown(struct cluster *c, uint64_t index)
     unsigned voters = 0;
     int e = 0;
 
-#ifdef PLANT_GUARD_GROWN
-    return 0;
-#endif
     if (c->raft.configuration_uncommitted_index != index)
         return 0;
     for (unsigned i = 0; i < before->n; i++)
@@ -408,9 +367,6 @@ bool guard_catch_up(struct cluster *c, uint16_t node)
     int status = RAFT_CATCH_UP_NONE;
     raft_index match = 0;
 
-#ifdef PLANT_GUARD_CATCH_UP
-    return false;
-#endif
     return raft_catch_up(&c->raft, node, &status) == 0 && status == RAFT_CATCH_UP_RUNNING &&
            raft_match_index(&c->raft, node, &match) == 0 && match == raft_last_index(&c->raft);
 }
@@ -421,9 +377,6 @@ bool guard_transfer(struct cluster *c, uint16_t to)
 {
     raft_index match;
 
-#ifdef PLANT_GUARD_TRANSFER
-    return true;
-#endif
     return raft_match_index(&c->raft, to, &match) == 0 && match == raft_last_index(&c->raft);
 }
 

@@ -94,9 +94,6 @@ static void measure(struct cluster *c, uint64_t now_ns)
     l->durable = durable;
     l->preparation = preparation;
     l->committed = consensus_leads(c) ? c->commit_index : 0;
-#ifdef PLANT_DISKS_NOT_COMPARED
-    l->committed = consensus_leads(c) ? last : 0;
-#endif
 }
 
 /* The score of an idle node is old, but still the best guess for choosing a leader. */
@@ -191,9 +188,6 @@ static void handover_back_off(struct liveness *l, uint64_t now_ns)
 static int handover_fail(struct liveness *l, uint64_t now_ns)
 {
     l->handover = hangs(l) ? HANDOVER_SILENT : HANDOVER_NONE;
-#ifdef PLANT_HUNG_LEADER_SPEAKS
-    l->handover = HANDOVER_NONE;
-#endif
     l->keep_until_ns = now_ns + RETRY_NS;
     return 1;
 }

@@ -44,9 +44,6 @@ uint64_t log_time_now(struct cluster *c)
     begin(c);
     own_ns = node_unix_ns(c);
     steady_ns = up_ns(c) + (uint64_t)c->time.offset_ns;
-#ifdef PLANT_TIME_OF_OWN_CLOCK
-    return own_ns;
-#endif
     if (own_ns > steady_ns + LOG_TIME_NEAR_NS)
         return steady_ns;
     return c->time.alone || own_ns + LOG_TIME_NEAR_NS >= steady_ns ? own_ns : steady_ns;

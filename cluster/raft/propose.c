@@ -278,9 +278,6 @@ static void propose_make_room(struct cluster *c)
 {
     const struct appended *a = &c->engine->appended[c->engine->appended_head];
 
-#ifdef PLANT_NO_ROOM_MADE
-    return;
-#endif
     if (c->engine->appended_n < c->engine->appended_max || c->lead == LEAD_READY ||
         a->write->record.index > log_persisted_index(c->log))
         return;
@@ -337,14 +334,12 @@ static int cut(struct cluster *c, uint64_t from)
     c->control->log_cut(c);
     e = log_truncate(c->log, from);
 
-#ifndef PLANT_READ_AHEAD_KEPT
     /* The reader may have read ahead what was cut. */
     if (e >= 0) {
         log_reader_close(c->reader);
         c->reader = NULL;
         e = log_reader_open_on(&c->reader, c->disk);
     }
-#endif
     return e < 0 ? cluster_fail(c, e, "log: cut at index %" PRIu64 ": %s", from, strerror(-e)) : 0;
 }
 

@@ -41,12 +41,6 @@
 
 #define FIRST_ELECTIONS 2u /* timeouts in which a new leader hears whom there is to hear */
 
-#ifdef PLANT_REGION_ONE_STANDBY
-#define MAJORITY(n) ((n) > 0 ? 1u : 0u)
-#else
-#define MAJORITY(n) ((n) / 2 + 1)
-#endif
-
 struct region_post {
     uint64_t index;
     uint32_t reaches;
@@ -107,7 +101,7 @@ static uint64_t region_match(const struct cluster *c, uint8_t region, bool *ret_
     }
     assert(n <= g->members && heard <= n);
     *ret_heard = n > 1 && heard >= n / 2 + 1;
-    return n > 1 ? match[MAJORITY(n) - 1] : 0;
+    return n > 1 ? match[n / 2] : 0;
 }
 
 /* The value of cluster_common.region_owes_ns. */
@@ -228,10 +222,8 @@ static void region_count(struct cluster *c, uint64_t now_ns)
         index = match < index ? match : index;
         reaches = reaches && heard;
     }
-#ifndef PLANT_REGION_OLD_TERM
     if (index < c->lead_index)
         index = 0;
-#endif
     /* A new leader has not heard anybody yet. Until it should have, the word of the leader before
      * holds. */
     if (!reaches && now_ns < c->engine->region.follows_ns +
@@ -288,9 +280,6 @@ bool region_allows(struct cluster *c, uint8_t region, bool leaves, char *ret_why
     if (c->raft.configuration_committed_index > wanted)
         wanted = c->raft.configuration_committed_index;
     assert(consensus_leads(c));
-#ifdef PLANT_REGION_UNSETTLED
-    return true;
-#endif
     if (region_members(c) < 0) /* which ends the node */
         return false;
     for (unsigned i = 0; i < c->engine->region.members; i++)

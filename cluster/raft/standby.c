@@ -48,9 +48,6 @@ static struct withheld *withheld_new(struct cluster *c, raft_id node)
  * the operation's end, but failover_meets_change() takes that end for committed. */
 static bool waits_for_commit(struct cluster *c, raft_id node)
 {
-#ifdef PLANT_STANDBY_UNCOMMITTED
-    return false;
-#endif
     return !guard_votes_in(&c->raft.configuration, node) &&
            !(c->promotes && node == c->raft.leader_state.promotee_id) && region_has_two(c);
 }

@@ -56,9 +56,6 @@ static int take_copy(struct cluster *c)
     s.term = c->state.term;
     s.bootstrapped = s.copied = 1;
     memcpy(s.log_id, c->state.log_id, sizeof s.log_id);
-#ifdef PLANT_COPY_KEEPS_ID
-    memcpy(s.cluster_id, s.log_id, sizeof s.cluster_id);
-#endif
     c->state = s;
     return state_write(c);
 }
@@ -182,9 +179,5 @@ uint64_t state_next_epoch(uint64_t seen, uint8_t region)
 
 bool state_is_promised(const struct cluster *c)
 {
-#ifdef PLANT_PROMISE_NOT_KEPT
-    if (!c->promised_here)
-        return false;
-#endif
     return c->state.promised > c->state.term >> CLUSTER_EPOCH_SHIFT;
 }

@@ -314,10 +314,8 @@ static void reach(struct log_reader *r, struct way *w, uint64_t index, uint64_t 
         r->ahead.file_bytes = end;
     if (caching == DISK_STREAMED)
         r->ahead.file_bytes = MIN(end + STREAM_BYTES, w->segment.bytes);
-#ifndef PLANT_READER_CACHES_TAIL
     if (caching == DISK_CACHED && last - index < (w->segment.bytes - end) / LOG_ALIGN)
         r->ahead.file_bytes = end + (last - index) * LOG_ALIGN;
-#endif
 }
 
 /* Returns the checked header of record index at offset, borrowed. last: as for reach(). */
@@ -492,13 +490,11 @@ int log_reader_get(struct log_reader *r, uint64_t index, void *buf, size_t cap,
     int e;
 
     assert(((uintptr_t)buf & (LOG_ALIGN - 1)) == 0 && cap >= LOG_ALIGN && index > 0);
-#ifndef PLANT_READER_UNBOUNDED
     if (index > r->read_bound) {
         if (r->ahead.file >= 0)
             ahead_drop(&r->ahead);
         r->read_bound = r->bound;
     }
-#endif
     e = next ? read_at(r, r->next_way, r->next_offset, index, buf, cap, &p) : -ENOENT;
     if (e < 0 && e != -EINPROGRESS && next && tiers_is_packed(r->next_way->file)) {
         way_close(r, r->next_way); /* which remembers the error */

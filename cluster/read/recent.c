@@ -119,10 +119,8 @@ static bool make_room(struct recent *r, uint32_t bytes)
         if (oldest > r->oldest)
             r->oldest = oldest;
         r->writable_end += CHUNK_BYTES;
-#ifndef PLANT_RECENT_IGNORES_PINS
         if (*pins_at(r, chunk) > 0)
             r->end = r->writable_end;
-#endif
     }
     return true;
 }
@@ -171,9 +169,7 @@ void recent_clear(struct recent *r)
     if (r == NULL)
         return;
     assert(r->oldest <= r->end);
-#ifndef PLANT_RECENT_OUTLIVES_CUT
     r->oldest = r->end;
-#endif
     r->pruned = r->last_index = 0;
 }
 

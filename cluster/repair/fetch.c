@@ -90,11 +90,9 @@ int fetch_begin(struct cluster *c, uint16_t from, struct raft_update *u)
                             "engine: it wants a snapshot at index %llu, but %" PRIu64
                             " is committed here",
                             f->to.index, c->commit_index);
-#ifndef PLANT_FETCH_UNCHECKED
     /* It has another entry there. */
     if (log_last_index(c->log) >= f->to.index)
         return propose_withdraw(c, f->to.index);
-#endif
     return 0;
 }
 
@@ -225,11 +223,6 @@ static int fetch_check_link(struct cluster *c, const struct fetched *q)
 
     assert(q->body.from == log_last_index(c->log) + 1);
     log_digest(c->log, digest);
-#ifdef PLANT_FETCH_UNCHECKED
-    f->checked = true;
-    c->commit_index = log_last_index(c->log);
-    return 1;
-#endif
     if (memcmp(digest, q->body.before, sizeof digest) == 0) {
         f->checked = true;
         if (log_last_index(c->log) > c->commit_index)
@@ -244,9 +237,6 @@ static int fetch_check_link(struct cluster *c, const struct fetched *q)
     f->searching = true;
     f->same = c->commit_index;
     f->differs = log_last_index(c->log);
-#ifdef PLANT_FETCH_CUT_ALL
-    f->differs = f->same + 1;
-#endif
     fetch_drop_queue(f);
     f->ask_ns = 0;
     return 0;
@@ -307,13 +297,11 @@ static int fetch_check_end(struct cluster *c)
 
     assert(log_last_index(c->log) == c->fetch->to.index && c->fetch->checked);
     log_digest(c->log, digest);
-#ifndef PLANT_FETCH_UNCHECKED
     if (memcmp(digest, c->fetch->digest, sizeof digest) != 0)
         return cluster_fail(c, -EILSEQ,
                             "the log that was fetched up to index %llu from node %u is not the one "
                             "that node %u has offered: the chain's digests differ",
                             c->fetch->to.index, c->fetch->source, c->fetch->offered_by);
-#endif
     return 0;
 }
 
@@ -411,9 +399,6 @@ static bool fetch_is_whole(const struct cluster *c)
 {
     uint64_t index = c->fetch->to.index;
 
-#ifdef PLANT_FETCH_EARLY
-    return log_last_index(c->log) == index;
-#endif
     return log_last_index(c->log) == index && c->applied_index == index;
 }
 

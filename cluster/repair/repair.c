@@ -266,9 +266,6 @@ void repair_replaced(struct cluster *c, uint64_t first, uint64_t last)
 
 static bool is_later(const struct cluster *c, uint64_t epoch)
 {
-#ifdef PLANT_REPAIR_ANY_EPOCH
-    return false;
-#endif
     return c->repairing && epoch > c->state.term >> CLUSTER_EPOCH_SHIFT;
 }
 
@@ -548,9 +545,6 @@ bool repair_hears(struct cluster *c, uint64_t epoch)
         r->open = true;
         return true;
     }
-#ifdef PLANT_REPAIR_ANY_EPOCH
-    return true;
-#endif
     return epoch > c->state.term >> CLUSTER_EPOCH_SHIFT &&
            (r->damage.anchored || epoch <= c->state.promised);
 }

@@ -159,10 +159,8 @@ static int decoder_payload(struct peer_decoder *d)
         else
             d->crc = crc32c(0, payload_of(w), w->record.payload_bytes);
     }
-#ifndef PLANT_PEER_SKIP_CRC
     if (wrong == NULL && d->crc != w->payload_crc)
         wrong = "the payload's CRC does not match";
-#endif
     if (wrong == NULL && w->record.type == LOG_CHANGE)
         wrong = peer_configuration_check(payload_of(w), w->record.payload_bytes);
     if (wrong != NULL)

@@ -32,12 +32,8 @@
 
 #define PEER_MAGIC 0x50434c53u /* "SLCP" */
 
-#define PEER_VERSION_MIN 16u /* release 0.9, the only one that may run beside this one */
-#ifdef PLANT_NEXT_VERSION /* no bug: a build that knows one more, for rolling upgrades in tests */
-#define PEER_VERSION_MAX 18u
-#else
-#define PEER_VERSION_MAX 17u
-#endif
+#define PEER_VERSION_MIN     16u /* release 0.9, the only one that may run beside this one */
+#define PEER_VERSION_MAX     17u
 #define PEER_VERSION_CRASHES 17u /* release 0.10: knows its settings, entries and messages */
 /* Release 0.7: knows spills, run ids, and sockets that systemd has kept. A node uses these without
  * a leader, but only once its log shows this version. So a refused node can go back. */

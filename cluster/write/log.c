@@ -116,42 +116,17 @@ void log_report(struct log *l)
         l->idle_since_ns = l->now_ns;
 }
 
-#ifdef PLANT_LOG_HOLE
-/* The planted bug: each completed write is reported at once, even if earlier ones are in flight. */
-static void report_hole(struct log *l, struct log_write *w)
-{
-    struct log_write **at = &l->first, *last = NULL;
-
-    for (; *at != w; at = &(*at)->next)
-        last = *at;
-    *at = w->next;
-    if (l->last == w)
-        l->last = last;
-    l->in_flight--;
-    if (w->record.index > l->persisted)
-        l->persisted = w->record.index;
-    w->done(w);
-}
-#endif
-
 static void on_written(struct disk_write *io, int result)
 {
     struct log_write *w = (struct log_write *)((char *)io - offsetof(struct log_write, io));
     struct log *l = io->owner;
 
-#ifdef PLANT_LOG_NO_FLUSH
-    return; /* the planted bug: it was reported when it was submitted */
-#endif
     assert(!w->complete);
     if (result < 0) {
         log_fail(l, result);
         return;
     }
     w->complete = true;
-#ifdef PLANT_LOG_HOLE
-    report_hole(l, w);
-    return;
-#endif
     log_report(l);
 }
 
@@ -229,11 +204,6 @@ static int turn(struct log *l, bool wait)
         wait = false;
         if (l->mark_file.error < 0)
             log_fail(l, l->mark_file.error);
-#ifdef PLANT_LOG_NO_FLUSH
-        for (struct log_write *w = l->first; w != NULL; w = w->next)
-            w->complete = true;
-        log_report(l);
-#endif
     } while (n > 0 && l->error == 0 && total < 1024);
     return l->error < 0 ? l->error : total;
 }

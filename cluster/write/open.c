@@ -181,14 +181,6 @@ static int note_here(struct recover *r, int e, const struct segment *next)
     return note(r, e, damage_in_segment(&r->scan, next, next_is_last, durable, r->damage));
 }
 
-static uint64_t mark_durable(const struct log *l)
-{
-#ifdef PLANT_LOG_NO_MARK
-    return 0;
-#endif
-    return l->mark.durable;
-}
-
 static int check_names(struct recover *r)
 {
     const struct segment_list *list = &r->l->segments;
@@ -452,9 +444,6 @@ static int check_whole(struct recover *r, enum scan_result result, const struct 
 /* A durable record is bad. Finds out how it can be mended. */
 static int note_tail(struct recover *r, int e, enum scan_result result)
 {
-#ifdef PLANT_REPAIR_CUTS
-    return 0; /* the planted bug: it is cut as a torn write would be */
-#endif
     if (result == SCAN_ENDED)
         return note_missing(r, e, r->scan.index, NULL);
     return note_here(r, e, NULL);
@@ -464,7 +453,7 @@ static int note_tail(struct recover *r, int e, enum scan_result result)
 static int judge_tail(struct recover *r, enum scan_result result)
 {
     const char *why = result == SCAN_BAD ? r->scan.why : "the record is missing";
-    uint64_t i = r->scan.index, durable = mark_durable(r->l);
+    uint64_t i = r->scan.index, durable = r->l->mark.durable;
     char proof[80];
 
     scan_rest(&r->scan, &r->rest);
@@ -504,11 +493,11 @@ static int read_segments(struct recover *r)
         else if (e == 0)
             e = judge_tail(r, result);
     }
-    if (e == 0 && r->keep == 0 && mark_durable(r->l) >= r->index)
+    if (e == 0 && r->keep == 0 && r->l->mark.durable >= r->index)
         e = REFUSE(r, -EILSEQ,
                    "the log has vanished: there is no segment, but the mark says that record "
                    "%" PRIu64 " was durable",
-                   mark_durable(r->l));
+                   r->l->mark.durable);
     if (e == 0 && r->index <= r->l->origin.index) {
         e = REFUSE(r, -EUCLEAN,
                    "the log ends at index %" PRIu64 ", before the checkpoint at %" PRIu64,

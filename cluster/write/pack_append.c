@@ -28,9 +28,6 @@ bool pack_append_fits(const struct log *l, const struct pack_append *a)
         return false;
     if (own->n > 0 && s->previous_first != 0 && s->previous_first != own->at[own->n - 1].first)
         return false;
-#ifdef PLANT_COPY_UNLINKED
-    return true;
-#endif
     return memcmp(s->range.before, l->digest, sizeof l->digest) == 0;
 }
 
@@ -63,9 +60,7 @@ int pack_append(struct log *l, const struct pack_append *a)
     e = l->error ?: d->ops->rename(d, a->temporary, name);
     if (e < 0)
         return e;
-#ifndef PLANT_COPY_NAME_NOT_SYNCED
     e = d->ops->sync_dir(d);
-#endif
     if (e == 0 && l->tail.file >= 0)
         e = prepare_leave_tail(l, &l->segments.at[l->segments.n - 1]);
     if ((e = e ?: add_segments(l, a)) < 0)

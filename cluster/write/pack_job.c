@@ -79,18 +79,10 @@ static int read_back(struct pack_job *j, struct disk *d, const char *temporary)
     struct packed *p;
     int e;
 
-#ifdef PLANT_PACK_UNVERIFIED
-    return 0;
-#endif
     e = packed_open(&p, d, d->tiers->cache, &j->name, temporary);
     if (e < 0)
         return e;
-#ifdef PLANT_STRIPES_UNRESTORED
-    if (p->pack->stripes > 0)
-        e = pack_check_sums(p->pack, &p->source, packed_error());
-    else
-#endif
-        e = packed_verify(p, true, j->request.pace, j->request.arg);
+    e = packed_verify(p, true, j->request.pace, j->request.arg);
     if (e == 0 && memcmp(p->pack->range.after, j->range.after, SHA256_BYTES) != 0)
         e = -EILSEQ;
     packed_close(p);
@@ -203,9 +195,6 @@ int pack_job_commit(struct pack_job *j, struct log *l)
     e = j->is_unlisted ? enter_overlooked(j, &l->segments, d) : 0;
     if (e < 0 || !is_current(j, &l->segments, d))
         return e ?: -ESTALE;
-#ifdef PLANT_PACK_REMOVES_FIRST
-    remove_replaced(j, d);
-#endif
     e = pack_job_name(j, d);
     if (e < 0)
         return e;

@@ -310,10 +310,6 @@ int place_prepare(const char *directory, char sentence[LOG_ERROR_BYTES])
     int dir = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC), e;
     void *buf = aligned_alloc(LOG_ALIGN, COPY_BYTES);
 
-#ifdef PLANT_LOG_COPIED
-    free(buf);
-    return dir < 0 ? -errno : close(dir);
-#endif
     e = dir < 0 ? -errno : buf == NULL ? -ENOMEM : judge(dir, directory, buf, sentence);
     free(buf);
     if (dir >= 0)

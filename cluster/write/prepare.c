@@ -384,9 +384,6 @@ int prepare_leave_tail(struct log *l, struct segment *s)
 
 bool prepare_may_take(const struct log *l)
 {
-#ifdef PLANT_ZEROS_OVER_RECORDS
-    return l->prepare == PREPARE_READY && l->in_flight == 0 && !l->header_writing;
-#endif
     return l->prepare == PREPARE_READY && l->in_flight == 0 && !l->next_writing &&
            !l->header_writing;
 }
@@ -412,9 +409,7 @@ static int sync_name(struct log *l)
     if (l->tail.file < 0 || l->tail.sealed)
         return l->disk->ops->sync_dir(l->disk);
     l->name_io = (struct disk_write){ .file = DISK_NAMES, .done = on_named, .owner = l };
-#ifndef PLANT_NAME_NOT_AWAITED
     l->naming = true;
-#endif
     l->disk->ops->write(l->disk, &l->name_io);
     return 0;
 }

@@ -341,10 +341,8 @@ static int take_end(struct log_rebuild *r)
      * must begin behind it. */
     if (!all && (m->rest != 0 || !m->linked || (!m->last && !m->missing)))
         return -EILSEQ;
-#ifndef PLANT_REPAIR_UNCHECKED
     if (all && m->anchored && memcmp(r->digest, m->after, SHA256_BYTES) != 0)
         return -EILSEQ;
-#endif
     if (m->rest != 0 && (r->offset != m->rest || r->ended))
         return -EILSEQ;
     if (r->behind.file >= 0)
@@ -403,10 +401,8 @@ static bool fits(const struct log_rebuild *r, const uint8_t *before,
     uint64_t end = r->offset + record_bytes(record->payload_bytes);
 
     assert(record->index == r->next && record->payload_bytes <= LOG_RECORD_BYTES_MAX);
-#ifndef PLANT_REPAIR_UNCHECKED
     if (before != NULL && r->linked && memcmp(before, r->digest, SHA256_BYTES) != 0)
         return false;
-#endif
     if (record->term < r->term || record->time_ns < r->time_ns)
         return false;
     return runs_to_gap_end(r, record->index) ||

@@ -68,9 +68,6 @@ int tiers_cut_stubs(struct disk *d, uint64_t first, uint64_t base)
     /* Before the directory is read: a stub either has its name by then, or never gets it. */
     int e = d->ops->remove(d, STUB_TEMPORARY);
 
-#ifdef PLANT_CUT_KEEPS_STUBS
-    first = UINT64_MAX;
-#endif
     assert(base < first);
     if (e == 0 || e == -ENOENT)
         e = tiers_read_names(&list, d);

@@ -23,9 +23,6 @@ int cut_own(struct log *l, struct segment *s)
     int dir = disk_real_dir(l->disk);
 
     assert(l->in_flight == 0);
-#ifdef PLANT_LINK_CHANGED
-    dir = -1;
-#endif
     if (s->tier == SEGMENT_PACKED) {
         int e = tiers_unpack(l->disk, s);
 

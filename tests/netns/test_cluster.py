@@ -19,7 +19,7 @@ from cluster_lab import Balloon, Disks, Load, NetCluster
 ELECTION_S = 1  # longer than by default: on a busy machine a leader may be silent for a moment, and has to remain one
 STORM_S = 20
 no_disks: list[str] = []  # why there are none
-NEXT = BIN + "-NEXT_VERSION"
+NEXT = BIN + "-NEXT_VERSION/build/" + os.path.basename(BIN)
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 
@@ -32,8 +32,8 @@ def small_disks():
 
 
 def versions():
-    """Of the protocol between nodes: what the next build speaks, and what this one does."""
-    with open(os.path.join(ROOT, "cluster", "wire", "peer_frame.h"), encoding="utf-8") as f:
+    """Of the protocol between nodes: the version that this build speaks, and that of the next one."""
+    with open(os.path.join(ROOT, "tests/planted/NEXT_VERSION.bug"), encoding="utf-8") as f:
         return [int(v) for v in re.findall(r"define PEER_VERSION_MAX +(\d+)u", f.read())]
 
 
@@ -364,10 +364,10 @@ def test_rolling_restart():
 def test_rolling_upgrade():
     """one node after the other gets a build that speaks a newer version of the protocol, and then the old one
     again: every mixture works under load, and two nodes speak the newest version that both know"""
-    expect(os.path.exists(NEXT + "/sluiced"), "first: make PLANT=NEXT_VERSION, for", NEXT)
+    expect(os.path.exists(NEXT + "/sluiced"), "first: tests/plant.sh BUILD NEXT_VERSION, for", NEXT)
     begin()
     old, begun = cluster[1].binaries, time.monotonic()
-    newer, older = versions()
+    older, newer = versions()
     for binaries in (NEXT, old):
         for m in cluster:
             heard_from = m.said()

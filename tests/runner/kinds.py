@@ -6,6 +6,7 @@ import os
 import re
 import subprocess
 
+import plant
 from listing import Entry
 from outcome import judge_build, judge_planted, judge_step
 from skips import EARLIER_RELEASE, LONG_CASE
@@ -69,7 +70,7 @@ def deferrable(path: str) -> list[str]:
 
 
 def make(build: str, *targets: str) -> list[str]:
-    return ["make", "-s", "-j%d" % PROCESSORS, "BUILD=" + build, "PLANT=", *targets]
+    return ["make", "-s", "-j%d" % PROCESSORS, "BUILD=" + build, *targets]
 
 
 def compile_task(name: str, part: str, command: list[str], needs: list[Task]) -> Task:
@@ -92,8 +93,7 @@ def test_programs(build: str, what: str, targets: list[str]) -> Task:
 
 @functools.cache
 def planted_programs(build: str, bug: str, *targets: str) -> Task:
-    script = 'tests/plant.sh "$1" "$2" && shift 2 && exec "$@"'
-    command = ["sh", "-c", script, "sh", build, bug, *make(build, "PLANT=" + bug, *targets)]
+    command = ["tests/plant.sh", build, bug, *targets]
     return compile_task("%s with %s" % (build, bug), "planted bugs", command, [programs(build)])
 
 
@@ -151,7 +151,7 @@ def end_to_end(build: str, entry: Entry, full: bool = False, releases: bool = Fa
         task.seconds *= 4
         task.limit_s = 1800
     if full and entry.path == "tests/netns/test_cluster.py":  # its rolling upgrade needs a later version
-        task.needs.append(planted_programs(build, "NEXT_VERSION", "all"))
+        task.needs.append(planted_programs(build, "NEXT_VERSION"))
         task.seconds, task.priority = 300, PRIORITY_LONG_WAIT
     if entry.path == "tests/e2e/operations/test_production.py":
         task.packages = ["ansible"]
@@ -206,23 +206,24 @@ def planted_bugs() -> dict[str, tuple[str, str]]:
 
 def planted(bug: str) -> Task:
     build, test = planted_bugs()[bug]
-    out = "build/%s-%s" % (build, bug)
+    out = "%s/build/%s" % (plant.tree(build, bug), build)
     env = {"SLUICE_BIN": out, "SLUICE_MODE": "quick"}
+    targets: list[str]
     if test.startswith("tests/e2e/"):
-        targets, command = ["all"], end_to_end_command(test, "-x")
+        targets, command = [], end_to_end_command(test, "-x")
     elif test.startswith("sim:"):
-        targets, command = [out + "/sim"], [out + "/sim", "-s", test.removeprefix("sim:"), "-n", "100", "-1"]
+        targets, command = ["sim"], [out + "/sim", "-s", test.removeprefix("sim:"), "-n", "100", "-1"]
     elif test.startswith("tests/instructions/"):
         # Only a count that is too high is a find: the script also fails if it cannot count.
-        targets = [out + "/instructions/count", out + "/instructions/make_log"]
+        targets = ["instructions/count", "instructions/make_log"]
         command = ["bash", "-c", 'said=$("$0" 2>&1); rc=$?; echo "$said"; [ $rc != 77 ] || exit 77; '
                    '! grep -q "TOO MANY" <<<"$said"', test]
     else:
-        targets, command = ["%s/unit/%s" % (out, test)], [*own_network(), "%s/unit/%s" % (out, test)]
+        targets, command = ["unit/" + test], [*own_network(), "%s/unit/%s" % (out, test)]
         del env["SLUICE_BIN"]
     # The build of a bug is removed after its test, because all of them together would fill a disk. So the test comes
     # before other builds.
-    removing = ["bash", "-c", 'trap \'rm -rf "$0"\' EXIT; "$@"', out, *command]
+    removing = ["bash", "-c", 'trap \'rm -rf "$0"\' EXIT; "$@"', plant.tree(build, bug), *command]
     return Task("planted " + bug, "planted bugs", removing, env, [planted_programs(build, bug, *targets)],
                 2 * BUILD_SECONDS, defers=deferrable(test) if test.startswith("tests/e2e/") else [],
                 judge=functools.partial(judge_planted, by_pytest=test.endswith(".py")))

@@ -5,6 +5,7 @@ import os
 from collections.abc import Callable
 
 import kinds
+import plant
 from kinds import PROCESSORS, end_to_end, programs, simulator, step, units
 from listing import Entry, end_to_end_tests, read_list, unit_tests
 from sample import Sample, changed_files, git
@@ -154,9 +155,7 @@ def units_in_ci(sample: Sample) -> list[Task]:
 def planted_sample(sample: Sample, changed: list[str]) -> list[Task]:
     """Three bugs, and as far as there is room, those in changed files: a change may hide a bug from its test."""
     bugs = list(kinds.planted_bugs())
-    sources = [path for path in changed if path.endswith((".c", ".h")) and os.path.exists(path)]
-    named = git("grep", "-ohE", r"PLANT_\w+", "--", *sources).split() if sources else []
-    near = [bug for bug in bugs if "PLANT_" + bug in named]
+    near = [bug for bug in bugs if not plant.paths(bug).isdisjoint(changed)]
     chosen = dict.fromkeys(sample.draw("planted", bugs, 3) + sample.draw("near", near, PLANTED_MAX))
     return [kinds.planted(bug) for bug in list(chosen)[:PLANTED_MAX]]
 

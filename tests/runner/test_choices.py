@@ -77,6 +77,10 @@ class Choices(unittest.TestCase):
             self.assertEqual(ci_names(seed, "tests/web/nodes.js", "userspace/common/base/hash.h"),
                              before | {"make -s test-web", "make -s cross CFLAGS_release=-O0"})
 
+    def test_a_change_near_a_bug_or_of_its_file_plants_it(self) -> None:
+        for path in "userspace/common/net/auth/jwt.c", "tests/planted/TOKEN_ALGORITHM.bug":
+            self.assertIn("planted TOKEN_ALGORITHM", ci_names(1, path))
+
     def test_the_image_is_tested_when_its_files_change(self) -> None:
         for path in "deploy/container/seccomp.json", "tests/container/run.sh":
             self.assertEqual(ci_names(1, path) - ci_names(1), {"tests/container/shipped.sh"})

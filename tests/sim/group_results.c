@@ -167,10 +167,6 @@ bool group_results_assign(const struct assignment *a)
 
         if (stored == NULL || strcmp(stored->message.generation, m->generation) <= 0)
             continue;
-#ifdef PLANT_GROUP_LATE_ROLLBACK
-        if (g->rollback)
-            undo(a, g->share);
-#endif
         groups_reach(GROUP_PATH_OUTDATED);
         return false;
     }

@@ -46,7 +46,7 @@ def build(commit, program="sluiced"):
             archive = subprocess.run(["git", "-C", ROOT, "archive", commit], stdout=subprocess.PIPE, check=True)
             subprocess.run(["tar", "-x", "-C", place], input=archive.stdout, check=True)
             # Without optimisation it says the same, and compiles in less than half of the time.
-            subprocess.run(["make", "-s", "-j%d" % os.cpu_count(), "-C", place, "BUILD=release", "PLANT=",
+            subprocess.run(["make", "-s", "-j%d" % os.cpu_count(), "-C", place, "BUILD=release",
                             "CFLAGS_release=-O0", "WERROR=", "build/release/" + program],
                            check=True, stdout=subprocess.DEVNULL)
     return binaries

@@ -285,9 +285,6 @@ static int scales_apply(struct form *f, bool price, bool given, uint32_t *scale)
 
     if (given && *scale > SCALE_MAX)
         return form_fail_value(f, price ? "price_scale" : "size_scale", "is above 18");
-#ifdef PLANT_NUMBERS_MIXED
-    f->pointed[price][0] = '\0';
-#endif
     if (scaled && f->numbers == FORM_NUMBERS_UNSAID && f->pointed[price][0])
         return ambiguous(f, price, *scale);
     if (!scaled)

@@ -106,9 +106,6 @@ void match_place_in_list(const struct pattern_field *f, const struct spot *objec
 static bool is_all_absent(const struct match *m, const struct pattern_object *o,
                           const struct spot *list, uint32_t from)
 {
-#ifdef PLANT_PATTERN_ABSENCE
-    return true;
-#endif
     for (const struct pattern_field *f = o->fields; f != NULL; f = f->next) {
         if (f->object != NULL
                 ? !is_all_absent(m, f->object, list, from)

@@ -211,9 +211,6 @@ static struct set_edge edge_of(const struct condition *c, bool *ret_is_sure)
 {
     *ret_is_sure = is_plain(c) || c->kind == CONDITION_PREFIX || c->kind == CONDITION_SUFFIX ||
                    c->kind == CONDITION_EXISTS;
-#ifdef PLANT_PATTERN_SET_SURE
-    *ret_is_sure |= c->kind == CONDITION_FOLDED;
-#endif
     switch (c->kind) {
     case CONDITION_TEXT:
         return is_plain(c) ? edge(WAY_WHOLE, c->value.text, c->value.bytes) : any_edge();

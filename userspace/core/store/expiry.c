@@ -91,9 +91,6 @@ bool expiry_sees_event(const struct expiry *x, uint64_t index, uint64_t record_n
 
 bool expiry_has_pruned_none(const struct expiry *x, uint64_t index, uint32_t slot)
 {
-#ifdef PLANT_PRUNED_FALSE_ALARM
-    return false;
-#endif
     const struct ingestion_id *last = &x->last_pruned;
 
     if (last->index == 0)

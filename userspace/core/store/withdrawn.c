@@ -333,9 +333,6 @@ static bool is_text(const char *text, const void *other, size_t bytes)
 
 bool withdrawal_has_source(const struct withdrawal *w, const void *source, size_t bytes)
 {
-#ifdef PLANT_WITHDRAWS_ALL_SOURCES
-    return w->source_bytes == bytes;
-#endif
     return is_text(w->source, source, bytes);
 }
 

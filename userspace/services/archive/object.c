@@ -190,9 +190,6 @@ int object_verify(struct object_reader *r, uint64_t bytes_max)
     char error[PACK_ERROR_BYTES] = "there is no memory";
     int e;
 
-#ifdef PLANT_VERIFY_READS_NOTHING
-    bytes_max = 0;
-#endif
     if (bytes_max == OBJECT_ALL_SUMS)
         return result(r, pack_check_sums(p, &r->source, error), error);
     if (p->bytes <= bytes_max)

@@ -39,9 +39,6 @@ struct walk {
 
 static bool counts(const struct walk *w, const struct catalog_object *o)
 {
-#ifdef PLANT_RESTORE_TAKES_CUT
-    return o->last > w->end && (o->has[CATALOG_PACK] || o->has[CATALOG_ENTRY]);
-#endif
     return o->last > w->end && !o->has[CATALOG_CUT] && !o->is_given_up &&
            (o->has[CATALOG_PACK] || o->has[CATALOG_ENTRY]);
 }
@@ -279,9 +276,6 @@ static int note_lost(const struct walk *w, uint64_t since)
     uint64_t first = begin;
     const int e = begin > MAX(since, 1) ? pack_chain_find_first(c, &w->catalog, begin, &first) : 0;
 
-#ifdef PLANT_LOST_BEGINNING_UNTOLD
-    first = begin;
-#endif
     c->lost = first < begin ? MAX(first, since) : 0;
     return e;
 }

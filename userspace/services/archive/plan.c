@@ -28,9 +28,6 @@ static bool may_try(const struct archive_facts *f, uint64_t retry_ns)
 /* An object that reaches beyond what this node knows to be safe cannot be judged here. */
 static bool counts(const struct archive_facts *f, const struct catalog_object *o, unsigned with)
 {
-#ifdef PLANT_ARCHIVE_UNVERIFIED
-    with |= WITH_UNVERIFIED;
-#endif
     return catalog_is_usable(o) && o->last <= max(f->settled, f->archived) &&
            (o->has[CATALOG_ENTRY] || (with & WITH_UNVERIFIED)) &&
            (!o->is_recent || (with & WITH_RECENT));
@@ -179,9 +176,6 @@ static struct archive_action upload(const struct archive_facts *f)
     } else if (f->awaited <= final && fills_soon(f, final)) {
         a.last = 0;
     }
-#ifdef PLANT_GAP_STOPS_UPLOADS
-    a.last = archive_plan_coverage(f).gap_first != 0 ? 0 : a.last;
-#endif
     return f->leads && a.first <= a.last ? upload_of(f, a) : (struct archive_action){ 0 };
 }
 
@@ -196,9 +190,7 @@ static struct archive_action heal(const struct archive_facts *f)
     struct archive_action a = { .kind = UPLOAD_FINAL, .copy = 1, .heals = true };
     struct archive_facts known = *f;
 
-#ifndef PLANT_HEALS_PRUNED
     known.first = f->leads ? f->first : max(f->first, f->head_first);
-#endif
     find_gap(&known, WITH_UNVERIFIED, f->heal_from, &a.first, &a.last);
     a.passes = f->heal_from != 0 && a.first != 0;
     if (f->heal_from != 0 && !a.passes)
@@ -373,10 +365,6 @@ bool archive_plan_is_needless(const struct archive_facts *f, const struct catalo
 {
     if (o->last < f->first)
         return o->last <= f->base && o->last < f->first_kept;
-#ifdef PLANT_ARCHIVE_TWO_LEADERS
-    if (o->node != f->node && o->last > f->archived)
-        return true;
-#endif
     /* A failover may take back a prune that one region lacks. */
     return archive_plan_is_replaced(f, o) &&
            (max(o->first, f->first_kept) >= f->first ||

@@ -406,10 +406,6 @@ static int take_step(struct archiver_loop *l, const struct archive_action *actio
         o->notes.verify_ns = e != 0 ? retry_ns : 0;
     if (o != NULL && action->step != ARCHIVE_VERIFY)
         o->notes.retry_ns = e != 0 ? retry_ns : 0;
-#ifdef PLANT_STUB_AWAITS_VERIFY
-    if (action->step == ARCHIVE_VERIFY)
-        o->notes.retry_ns = o->notes.verify_ns;
-#endif
     if (action->step == ARCHIVE_STUB)
         o->notes.stub_lacks_room = e == -ENOSPC || e == -EDQUOT;
     if (action->step == ARCHIVE_STUB && e == 0) {
@@ -715,9 +711,6 @@ int archiver_start(struct archiver **ret, struct archive_access *access, struct 
         .started_ns = clock_monotonic_ns(),
     };
     cluster_seal_by(cluster, config->delay_s_max * NS_PER_S);
-#ifdef PLANT_DELAY_IGNORED
-    cluster_seal_by(cluster, 0);
-#endif
     *ret = a;
     claims_open(&a->fence.claims, CLUSTER_CLAIM_ARCHIVE, a->config->data.dir, cluster);
     bucket_set_gate(a->bucket, BUCKET_UNDECIDED);

@@ -35,10 +35,6 @@ static enum chain_plan ask_checker(struct archiver *a, const struct catalog_obje
     const uint64_t now_ns = job_now_ns(&a->job), pack = hash_of(a, o);
     const int e = followed_ask(a->cluster, checker, pack);
 
-#ifdef PLANT_CHAIN_ASKED_ONLY
-    if (e >= 0)
-        return CHAIN_IS_FOLLOWED;
-#endif
     if (e != 0)
         return e > 0 ? CHAIN_IS_FOLLOWED : CHAIN_FOLLOW;
     if (a->facts.runs_short || a->facts.lacks_room || now_ns < c->passed_ns)

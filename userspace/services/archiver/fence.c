@@ -106,9 +106,6 @@ static int judge(struct archiver *a, const struct own_log *log, const struct cat
     struct catalog_object end = { .first = h->index, .last = h->index };
     int e;
 
-#ifdef PLANT_ANY_HEAD_IS_OURS
-    return OURS;
-#endif
     if (h->epoch == 0)
         return UNKNOWN;
     if (is_ahead(log, h))
@@ -195,9 +192,6 @@ static int judge_by_claims(struct archiver *a, const struct own_log *log,
 {
     const int found = h->epoch != 0 ? claims_find(&a->fence.claims, claim_of(h)) : -ENOENT;
 
-#ifdef PLANT_PRUNED_HEAD_IS_OURS
-    return OURS;
-#endif
     if (found > 0)
         return OURS;
     if (fenced_file(a, -1) || (found == 0 && log->tiers.leads))
@@ -407,9 +401,6 @@ int archiver_recognise_bucket(struct archiver *a)
     uint64_t oldest;
     const int e = catalog_read_head(a->bucket, &a->call, &h, &oldest) ?: look(a, &log);
 
-#ifdef PLANT_OWNER_NOT_REWRITTEN
-    return e;
-#endif
     if (e < 0 || h.epoch == 0)
         return e == -ENOENT ? 0 : e ?: has_own_pack(a, log.status.epoch);
     return catalog_refuse_other(a->bucket, &a->call, h.cluster, cluster_id(a->cluster)) ?: 1;

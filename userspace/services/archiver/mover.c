@@ -268,10 +268,6 @@ static int move(struct mover *m, struct place *p)
     e = strcmp(m->url, p->at.url) != 0 ? begin_round(m, p) : 0;
     if (e != 0)
         return e;
-#ifdef PLANT_MOVE_WITHOUT_OBJECTS
-    while (m->kind->name != NULL)
-        m->kind++;
-#endif
     while (e == 0 && m->kind->name != NULL) {
         if (m->kind->form == HOLDING_OBJECTS)
             e = copy_page(m);

@@ -72,9 +72,6 @@ static int64_t mark(struct archiver *a, struct catalog_object *o)
     if (e < 0)
         return e;
     note_file(a, o, CATALOG_GONE, true);
-#ifdef PLANT_REMOVED_AT_ONCE
-    return 0;
-#endif
     if (since_s + delay_s > now_s)
         return (int64_t)MIN(since_s + delay_s - now_s, delay_s);
     return start_wait_s(a);

@@ -256,11 +256,7 @@ static int pack_make(struct upload *u, const struct archive_action *action,
                                      &a->job, &u->last);
     if (e == 0 && u->last < u->first)
         e = -ENOENT;
-#ifdef PLANT_UPLOAD_WITHOUT_STATE
-    if (e == 0 && state == 0 && u->first > 1 && action->heals)
-#else
     if (e == 0 && state == 0 && u->first > 1)
-#endif
         e = state_add(u, w);
     e = e ?: pack_writer_finish(w, &range);
     pack_writer_close(w);

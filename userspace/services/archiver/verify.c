@@ -239,10 +239,6 @@ static int open_checked(struct object_reader *r, const struct archiver *a, struc
 {
     int e = object_open(r, a->bucket, call, a->access->ring, o) ?: object_verify(r, bytes_max);
 
-#ifdef PLANT_BAD_AT_FIRST_READ
-    if (e == -EILSEQ)
-        return archiver_mark_bad(a, call, o);
-#endif
     if (e == -EILSEQ) {
         object_close(r);
         e = object_open(r, a->bucket, call, a->access->ring, o) ?: object_verify(r, UINT64_MAX);

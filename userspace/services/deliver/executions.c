@@ -141,9 +141,6 @@ void executions_tell_place(const struct runner *r, uint64_t scanned, sluice_v1_R
     const sluice_v1_RuleState *was = &r->rule;
     pb_size_t n = 0;
 
-#ifdef PLANT_FLOW_PLACE_EARLY
-    x = NULL;
-#endif
     if (x != NULL)
         ret->health.waiting_ns = x->item->record_ns;
     for (; x != NULL && x->item->place < scanned && n < max; x = TAILQ_NEXT(x, unfinished))

@@ -127,9 +127,6 @@ void recorder_report(struct recorder *r, struct report *report, bool all)
 {
     uint32_t letters = 0;
 
-#ifdef PLANT_RULE_PLACE_BEFORE_LETTERS
-    add_progress(r, &report->progress, all);
-#endif
     for (struct step *s = report->steps; s != NULL; s = s->next) {
         letters +=
             s->message.outcome == sluice_v1_RuleStep_Outcome_DEAD ? s->message.places_count : 0;
@@ -142,9 +139,7 @@ void recorder_report(struct recorder *r, struct report *report, bool all)
     r->rows_free -= letters > 0 ? letters / RULES_ROW_LETTERS + ROWS_SPARE : 0;
     for (unsigned i = 0; i < report->letters_n; i++)
         add(r, PART_LETTERS, &report->letters[i]);
-#ifndef PLANT_RULE_PLACE_BEFORE_LETTERS
     add_progress(r, &report->progress, all);
-#endif
 }
 
 void recorder_alarm(struct recorder *r, const sluice_v1_RuleAlarm *alarm)

@@ -500,9 +500,6 @@ static void tell_place(struct runner *r, sluice_v1_RuleProgress *ret)
 
         if (l->first == NULL)
             continue;
-#ifdef PLANT_RULE_PLACE_EARLY
-        continue;
-#endif
         if (l->first->place < ret->place)
             ret->place = l->first->place;
         if (ret->health.waiting_ns == 0 || l->first->record_ns < ret->health.waiting_ns)

@@ -231,10 +231,6 @@ int progress_load(struct iceberg *table, struct bucket_call *c, struct progress 
         e = text_fail(c->why, sizeof c->why, -EUCLEAN,
                       "the newest snapshot of %s does not have Sluice's position",
                       iceberg_state(table).location);
-#ifdef PLANT_TABLE_REPEATS_APPEND
-    if (ret->at.index > 0 && ret->at.index < p.at.index)
-        p = *ret;
-#endif
     e = e ?: data_files_read(files, table, c);
     if (e < 0)
         return e;
@@ -249,9 +245,6 @@ int progress_withdrawals(const struct progress *p, const struct withdrawn *list)
         if (list->at[i].digest == p->withdrawn)
             return (int)i + 1;
     }
-#ifdef PLANT_TABLE_IGNORES_UNDO
-    return 0;
-#endif
     return p->withdrawn == 0 ? 0 : -1;
 }
 

@@ -64,10 +64,6 @@ static int resume(struct writer *w, bool is_requested)
         writer_begin_append(w);
         return is_requested ? writer_begin_job(w, JOB_REBUILD, p.at, NULL) : 0;
     case FOLLOW_TAKEN_BACK:
-#ifdef PLANT_TABLE_KEEPS_LOST_ROWS
-        writer_begin_append(w);
-        return 0;
-#endif
         return is_requested ? writer_begin_replacing(w)
                             : writer_begin_taking_back(w, &fault.resume);
     case FOLLOW_INVALID:

@@ -228,9 +228,6 @@ bool trade_search_pass_barrier(struct trade_search *s)
         behind_fail(s, -ESTALE, "it has missed a failover");
         return false;
     }
-#ifdef PLANT_TRADE_SEARCH_EARLY
-    return true;
-#endif
     if (has_index && (index <= cluster_commit_index(c) || cluster_wait(c, index, CATCH_UP_NS) == 0))
         return true;
     /* Asks for a new barrier, which makes the leader tell its followers what is committed. On a

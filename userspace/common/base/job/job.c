@@ -447,9 +447,6 @@ static void run(struct job *j)
         j->retry_ns = e >= 0 ? 0 : MIN(MAX(2 * j->retry_ns, k->retry_ns_min), k->retry_ns_max);
         if (e < 0 && e != -EAGAIN)
             j->due_ns = THREAD_FOREVER;
-#ifdef PLANT_JOB_NOT_RETRIED
-        j->retry_ns = e < 0 && e != -EAGAIN ? THREAD_FOREVER - now_ns : j->retry_ns;
-#endif
         if (e != 0)
             job_due(j, now_ns + j->retry_ns);
         if (gate != NULL)

@@ -54,10 +54,6 @@ static int digits_compare(const struct decimal *a, const struct decimal *b)
     const char *x = a->digits, *x_end = x + a->bytes, *y = b->digits, *y_end = y + b->bytes;
 
     for (; x < x_end && y < y_end; x++, y++) {
-#ifdef PLANT_PATTERN_ROUNDS
-        if (x - a->digits > 16)
-            return 0;
-#endif
         x += *x == '.';
         y += *y == '.';
         if (*x != *y)

@@ -218,9 +218,6 @@ static bool is_row_inside(struct csv_row *r, const struct line *line, uint64_t n
 {
     struct line first;
 
-#ifdef PLANT_CSV_QUOTE_SWALLOWS
-    return false;
-#endif
     if (!r->is_row)
         return false;
     if (number > r->no_rows_until) {

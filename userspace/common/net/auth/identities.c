@@ -90,9 +90,6 @@ bool identities_permit(const struct identities *i, uint32_t entry, const void *s
     }
     if (entry != IDENTITY_NONE && i->at[entry].has_sources)
         return own;
-#ifdef PLANT_SOURCE_OF_OTHERS
-    return true;
-#endif
     return !listed;
 }
 

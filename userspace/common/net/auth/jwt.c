@@ -92,9 +92,6 @@ static enum token_fault find_key(const json_t *header, const struct jwks *keys,
     *ret = jwks_find(keys, json_string_value(id), (enum jwt_algorithm)algorithm);
     if (*ret == NULL)
         return TOKEN_UNKNOWN_KEY;
-#ifdef PLANT_TOKEN_ALGORITHM
-    return TOKEN_GOOD;
-#endif
     return (*ret)->algorithm == (enum jwt_algorithm)algorithm ? TOKEN_GOOD : TOKEN_BAD_ALGORITHM;
 }
 

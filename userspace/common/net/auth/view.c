@@ -91,9 +91,7 @@ void auth_renew(struct auth_view *v)
     pthread_mutex_unlock(&v->auth->lock);
     for (unsigned i = 0; i < AUTH_PARTS; i++)
         auth_part_drop(old[i]);
-#ifndef PLANT_TOKEN_KEPT
     memset(v->seen, 0, sizeof v->seen);
-#endif
 }
 
 static void *part_of(const struct auth_view *v, enum auth_file file)

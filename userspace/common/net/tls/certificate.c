@@ -169,12 +169,8 @@ static int names_role(const GENERAL_NAMES *names, struct certificate *ret, const
          * and then refused as not canonical, rather than not seen. */
         if (bytes < sizeof URN - 1 || strncasecmp(uri, URN, sizeof URN - 1) != 0)
             continue;
-#ifndef PLANT_CERTIFICATE_TWO_ROLES
         if (found++ > 0)
             return refuse(-EINVAL, "has more than one role of Sluice", ret_why);
-#else
-        found++;
-#endif
         if (uri_parse(uri, bytes, ret) < 0)
             return refuse(-EINVAL, "has a urn:sluice: that names no role, node or name", ret_why);
     }

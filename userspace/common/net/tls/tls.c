@@ -289,10 +289,6 @@ static int classify(struct tls *t)
             return fail(t, reasons[i].error, reasons[i].text);
     if (t->io_error != 0)
         return fail_io(t);
-#ifdef PLANT_TLS_CUT_IS_END
-    if (t->ended && t->ready)
-        return 0;
-#endif
     if (t->ended && (e == 0 || reason == SSL_R_UNEXPECTED_EOF_WHILE_READING))
         return fail(t, -ECONNRESET,
                     t->ready ? "the connection was cut: its end was not announced"

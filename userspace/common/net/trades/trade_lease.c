@@ -57,10 +57,8 @@ void trade_leases_init(struct trade_leases *all, uint64_t random, bool has_event
 {
     memset(all, 0, sizeof *all);
     all->last_fence = random;
-#ifndef PLANT_TRADE_OLD_LIVE_FENCE
     if (has_events)
         all->common_horizon_s = unix_ns / NS_PER_S + 1;
-#endif
 }
 
 /* Returns the sender's entry. A new sender gets the entry whose time ran out first, which ends any
@@ -169,9 +167,6 @@ bool trade_lease_admits(const struct trade_leases *all, uint64_t fence)
     assert(fence != 0); /* 0 would match every entry that has no lease */
     if (fence < FENCE_LEASED)
         return (uint32_t)fence > horizon_of(all, (uint32_t)(fence >> 32));
-#ifdef PLANT_TRADE_ENDED_FENCE
-    return true;
-#endif
     for (const struct lease_entry *e = all->entry; e < all->entry + LEASES_MAX; e++)
         if (e->fence == fence)
             return true;

@@ -136,9 +136,6 @@ static uint32_t half_of_blocks(const struct blocks *s)
 
 bool blocks_allow_class(const struct worker *w, unsigned class)
 {
-#ifdef PLANT_CLASS_NO_RESERVE
-    return true;
-#endif
     return w->blocks->free_n >= class * w->blocks->n / CLASS_RESERVE_PARTS;
 }
 

@@ -87,10 +87,8 @@ static void item_insert(struct worker *w, struct queue_item *item)
     struct datagram_queue *q = w->queue;
     struct queue_item *before = TAILQ_LAST(&q->items, queue_items);
 
-#ifndef PLANT_QUEUE_UNORDERED
     while (before != NULL && before->opened_ns > item->opened_ns)
         before = TAILQ_PREV(before, queue_items, link);
-#endif
     if (before != NULL)
         TAILQ_INSERT_AFTER(&q->items, before, item, link);
     else

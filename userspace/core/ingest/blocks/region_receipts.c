@@ -102,9 +102,6 @@ static uint64_t region_index(const struct worker *w)
 
 static bool is_of_now(const struct worker *w, uint64_t epoch)
 {
-#ifdef PLANT_HELD_ACROSS_EPOCHS
-    return true;
-#endif
     return atomic_load_explicit(&cluster_common(w->link)->region_epoch, memory_order_relaxed) ==
            epoch;
 }
@@ -342,9 +339,6 @@ static bool hold_takes(const struct worker *w, const struct block_request *q, ui
 {
     const bool may_overtake = is_default(q) ? w->hold->defaults == 0 : hold_is_empty(w);
 
-#ifdef PLANT_REGION_NOT_HELD
-    return false;
-#endif
     return !may_overtake || !is_confirmed(w, index, epoch);
 }
 

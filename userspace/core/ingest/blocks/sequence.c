@@ -327,9 +327,6 @@ void sequence_admit_tracked(struct worker *w, const struct numbered *batch, uint
     events = b->events;
     w->late->taker = NULL;
     admit_with_ids(w, batch, n, request);
-#ifdef PLANT_SHED_COUNTS_AS_RECEIVED
-    shed = events_shed(w);
-#endif
     too_old = w->ledger.reason[REASON(TIMESTAMP_PAST)] - too_old;
     if (events_shed(w) != shed || (n > 0 && too_old == n) || !is_permitted(w, batch->producer))
         return;

@@ -367,9 +367,6 @@ static void do_receive(struct poller *p, struct operation *o)
 
     if (n > 0) {
         o->may_read = n == b->bytes || o->is_unusual;
-#ifdef PLANT_EPOLL_MISSES_END
-        o->may_read = n == b->bytes;
-#endif
         complete(p, o, (int)n, pool_take(p, NETIO_POOL_STREAMS));
     } else if (n < 0 && errno == EAGAIN) {
         o->may_read = false;

@@ -321,9 +321,6 @@ static bool is_ahead(const struct worker *w, unsigned class)
 
 static bool is_delayed(const struct worker *w, unsigned class)
 {
-#ifdef PLANT_CLASS_NOT_DELAYED
-    return false;
-#endif
     return is_ahead(w, class) && afxdp_may_delay(w, class) && udp_may_delay(w, class);
 }
 

@@ -124,13 +124,7 @@ static enum admit find_block(struct worker *w, uint32_t n, uint32_t event_bytes,
 }
 
 /* Do the requests of this connection have to go into late blocks? */
-static bool is_late(const struct connection *c)
-{
-#ifdef PLANT_LATE_OVERTAKEN
-    return false;
-#endif
-    return c->late > 0 || c->lately;
-}
+static bool is_late(const struct connection *c) { return c->late > 0 || c->lately; }
 
 /* Returns the event's type, or 0. Unlike event_peek_type(), it also finds one that is not first. */
 static unsigned type_find(struct slice event)

@@ -457,9 +457,6 @@ uint64_t replay_deadline_ns(const struct replay *r, uint64_t now_ns)
 
 uint64_t replay_position(const struct replay *r)
 {
-#ifdef PLANT_SPILL_EARLY_RELEASE
-    return r->next;
-#endif
     return r->parts > 0 ? r->window[0].start : r->next;
 }
 

@@ -414,10 +414,8 @@ static void write_blocks(struct spill *s)
     }
     if (n == 0)
         return;
-#ifndef PLANT_SPILL_NO_SYNC
     if (s->is_open)
         sync_error = spool_sync(&s->spool);
-#endif
     s->status.write_error = 0;
     for (unsigned i = 0; i < n; i++) {
         taken[i].result = taken[i].result ?: sync_error;

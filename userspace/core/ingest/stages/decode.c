@@ -641,10 +641,7 @@ size_t decode_run(struct stages *s, struct event *ev, size_t n)
         assert(ev[i].type < LEDGER_TYPES);
         if (!s->admission->settings.known[ev[i].type])
             reason = type_forget(s, &ev[i], reason);
-#ifdef PLANT_LEDGER_MISCOUNT
-        if (reason != REASON(FIELD_REPEATED))
-#endif
-            s->ledger->decoded[ev[i].type]++;
+        s->ledger->decoded[ev[i].type]++;
         if (reason != REASON(REASON_NONE))
             event_refuse(s, &ev[i], reason);
         else

@@ -89,10 +89,6 @@ size_t enrich_run(struct stages *s, struct event *ev, size_t n)
             (struct event_identity){ ev[i].source.data, ev[i].id.data, ev[i].source.bytes,
                                      ev[i].id.bytes, &ev[i].key };
     }
-#ifdef PLANT_KEYS_ONE_BY_ONE
-    event_keys(EVENT_KEYS_PLAIN, s->hash_key, identity, left);
-    return left;
-#endif
     if (left > 0)
         event_keys(event_keys_best(), s->hash_key, identity, left);
     return left;

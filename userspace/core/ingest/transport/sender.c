@@ -101,9 +101,6 @@ bool sender_has_role(struct worker *w, const struct connection *c, enum identity
 
     if ((c->who.roles & role) != 0)
         return true;
-#ifdef PLANT_TLS_READER_SENDS
-    return true;
-#endif
     snprintf(why, sizeof why, "%s%s%s may not %s events",
              c->who.name[0] == '\0'                ? "this client"
              : (c->who.roles & ROLE_READER) != 0   ? "reader"

@@ -197,10 +197,6 @@ static void read_spans(struct spans *to, const struct archived *a, const struct 
 
         if (s.first > a->listed_to)
             break;
-#ifdef PLANT_DEDUPE_TAIL_UNSEARCHED
-        if (to->n == list->n)
-            break;
-#endif
         for (; left > 0 && old->segment.first < s.first; left--)
             old++;
         *span = (struct span){ .times = { 0, UINT64_MAX } };
@@ -418,10 +414,6 @@ static int find_in_segment(struct archived *a, const struct span *s,
     int e;
 
     within.last = MIN(asked->last, s->segment.next - 1);
-#ifdef PLANT_DEDUPE_PLAIN_UNSEARCHED
-    if (s->segment.tier == SEALED_PLAIN)
-        return 0;
-#endif
     if (s->segment.tier == SEALED_PLAIN)
         return plain_keys_find(&a->plain_keys, a->dir, &s->segment, s->digest, a->hash_key, q,
                                neighbours_of(a), ret);

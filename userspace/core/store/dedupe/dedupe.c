@@ -100,9 +100,6 @@ uint64_t dedupe_floor_ns(struct dedupe *d)
 
     if (d->table.first > kept && d->table.first > d->unseen + 1 && d->lost_ns > archive)
         archive = d->lost_ns;
-#ifdef PLANT_DEDUPE_ARCHIVE_UNSEEN
-    archive = 0;
-#endif
     return files > archive ? files : archive;
 }
 
@@ -224,9 +221,6 @@ static int decide_dropped(struct dedupe *d, struct admission *a, size_t i, const
     bool holds =
         answer != NULL && (verdict != DEDUPE_NEW || d->table.dropped_index <= a->known->to);
 
-#ifdef PLANT_DEDUPE_STALE_ANSWER
-    holds = answer != NULL;
-#endif
     if (a->asks != NULL || !holds) {
         ask(d, a, i, e);
         return -EINPROGRESS;
@@ -249,9 +243,6 @@ static int decide_retry(struct dedupe *d, struct admission *a, size_t i, struct 
         a->first[i] = (struct dedupe_place){ entry_index(first), entry_slot(first) };
         return DEDUPE_CONFLICT;
     }
-#ifdef PLANT_DEDUPE_RETRY_TABLE_ONLY
-    return DEDUPE_NEW;
-#endif
     return dropped || e.timestamp_ns <= a->floor_ns ? decide_dropped(d, a, i, &e) : DEDUPE_NEW;
 }
 
@@ -268,9 +259,6 @@ static void decide(struct dedupe *d, struct admission *a, size_t i)
             r = decide_retry(d, a, i, e);
         else if (dropped || (a->floor_ns > 0 && e.timestamp_ns <= a->floor_ns))
             r = decide_dropped(d, a, i, &e);
-#ifdef PLANT_DEDUPE_FORGETS
-        r = DEDUPE_NEW;
-#endif
         a->verdict[i] = (uint8_t)r;
         if (r != DEDUPE_NEW)
             return;
@@ -367,9 +355,7 @@ void dedupe_withdraw(struct dedupe *d, const struct dedupe_events *events, const
 {
     assert(index > atomic_load_explicit(&d->committed, memory_order_relaxed));
     assert(index <= d->entered && events->n <= DEDUPE_EVENTS_MAX);
-#ifndef PLANT_DEDUPE_KEPT_AFTER_CUT
     take_out(d, events, verdict, events->n, index);
-#endif
     atomic_store_explicit(&d->unwritten, unwritten(d), memory_order_relaxed);
 }
 
@@ -377,9 +363,6 @@ void dedupe_cut(struct dedupe *d, uint64_t from)
 {
     uint64_t committed = atomic_load_explicit(&d->committed, memory_order_relaxed);
 
-#ifdef PLANT_DEDUPE_CUT_FORGOTTEN
-    return;
-#endif
     if (from <= committed)
         from = committed + 1;
     if (d->entered >= from)

@@ -34,11 +34,7 @@ static inline int key_compare(const struct key128 *a, const struct key128 *b)
 {
     if (a->lo != b->lo)
         return a->lo < b->lo ? -1 : 1;
-#ifdef PLANT_DEDUPE_HALF_KEY
-    return 0;
-#else
     return (a->hi > b->hi) - (a->hi < b->hi);
-#endif
 }
 
 static inline bool key_equal(const struct key128 *a, const struct key128 *b)

@@ -251,9 +251,6 @@ static int ask_archive(struct dedupe *d, struct group *g, uint64_t last)
         struct entry first;
         int r = !g->sure[i] && q.first <= last ? d->find_archived(d->arg, &q, &first) : 0;
 
-#ifdef PLANT_DEDUPE_AWAY_IS_NEW
-        r = r == -EREMOTEIO ? 0 : r;
-#endif
         if (r > 0 || r == -ENOMEDIUM) {
             found(g, i, &first);
             if (r < 0)

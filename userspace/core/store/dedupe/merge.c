@@ -200,9 +200,6 @@ static int merge_start(struct dedupe *d, struct merge_job *m, uint32_t at, uint3
         from = archived_before(d, m->input[0], last);
     if (from > m->input[0]->info.from)
         m->first = from + 1;
-#ifdef PLANT_DEDUPE_FORGETS_EARLY
-    m->first = last;
-#endif
     m->opened = m->evicted = 0;
     m->cursor = runs_new_cursors(d, n);
     if (m->cursor == NULL)

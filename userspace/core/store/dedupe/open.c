@@ -214,9 +214,6 @@ static int load_run(struct dedupe *d, const struct run *r)
 /* The packs may reach beyond the caller's snapshot, which then does not know their latest time. */
 static uint64_t latest_unseen_ns(const struct dedupe *d, const struct dedupe_config *c)
 {
-#ifdef PLANT_DEDUPE_PACKS_UNSEEN
-    return c->latest_ns;
-#endif
     return d->unseen <= MAX(c->latest_index, absent_to(d)) ? c->latest_ns : UINT64_MAX;
 }
 
@@ -225,11 +222,7 @@ static uint64_t latest_unseen_ns(const struct dedupe *d, const struct dedupe_con
 static int load_newest(struct dedupe *d, const struct dedupe_config *c)
 {
     const struct run_set *s = d->runs;
-#ifdef PLANT_DEDUPE_STARTS_SMALL
-    const uint32_t newest = s->count - (s->count > 0);
-#else
     const uint32_t newest = runs_newest(d, s);
-#endif
     uint64_t keys = 0, floor_ns = 0;
     int e = 0;
 
@@ -319,8 +312,5 @@ int dedupe_open(struct dedupe **ret, const struct dedupe_config *config, uint64_
     }
     *ret = d;
     *ret_covered = d->entered;
-#ifdef PLANT_DEDUPE_NO_REBUILD
-    *ret_covered = config->log_last_index;
-#endif
     return 0;
 }

@@ -85,10 +85,8 @@ static bool header_is_sound(const struct run_header *h, uint64_t seq)
 {
     const struct run_info *i = &h->info;
 
-#ifndef PLANT_DEDUPE_UNTIMED_LOST
     if (h->times.untimed > 0)
         return false;
-#endif
     return h->magic == RUN_MAGIC && h->version == RUN_VERSION && h->zero == 0 &&
            h->crc == crc32c(0, h, RUN_CRC_OFFSET) && i->header_crc == 0 && i->seq == seq &&
            i->count > 0 && i->count <= RUN_COUNT_MAX && i->from <= i->to &&

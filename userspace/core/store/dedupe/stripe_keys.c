@@ -69,10 +69,6 @@ static int chunk_has_key(struct search *s, uint32_t chunk)
         fields = s->repeats_names || stripe_value(&v[STRIPE_LAYOUT], row) == STRIPE_KEPT_WHOLE
                      ? EVENT_ALL_FIELDS
                      : NAME_FIELDS;
-#ifdef PLANT_DEDUPE_WHOLE_UNREAD
-        if (fields != NAME_FIELDS)
-            continue;
-#endif
         if ((fields & ~loaded) != 0 && (e = stripe_load(s->reader, s->from, chunk, fields)) < 0)
             return e;
         loaded |= fields;

@@ -414,11 +414,7 @@ static void move_rule(struct cluster_rules *t, const struct log_record *r,
 
     if (rule == NULL || rule->place == 0) /* it has never run */
         return;
-#ifdef PLANT_RULE_MOVED_BY_OLD_RUN
-    if (p->place > rule->place && place_index(p->place) <= r->index)
-#else
     if (p->placed == rule->placed && p->place > rule->place && place_index(p->place) <= r->index)
-#endif
         rule->place = p->place;
     if (p->placed == rule->placed && p->place == rule->place) {
         rule->lanes_count = p->lanes_count;
@@ -484,10 +480,8 @@ bool rules_apply(struct cluster_rules *t, const struct log_record *r, const void
     if (!rule_entry_next(&w, &part) || part.kind != PART_HEAD)
         return false;
     head = part.head;
-#ifndef PLANT_RULE_PLACE_OF_ANOTHER_LOG
     if (head.epoch != r->term >> CLUSTER_EPOCH_SHIFT)
         return false;
-#endif
     if (head.token == 0) {
         const bool changes = rule_entry_next(&w, &part) && part.kind == PART_CHANGE;
 

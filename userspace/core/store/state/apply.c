@@ -348,9 +348,6 @@ static void refuse_repeats_of_withdrawn(const struct store *s, struct block *b)
 {
     const struct withdrawn *list = s->expiry.withdrawn;
 
-#ifdef PLANT_DUPLICATE_OF_WITHDRAWN
-    list = NULL;
-#endif
     for (uint32_t i = 0; list != NULL && i < b->events; i++) {
         const uint8_t *event = block_payload(b) + b->desc[i].offset;
 
@@ -368,9 +365,6 @@ static int store_admit(void *arg, struct block *b, uint64_t index)
     struct dedupe_events events = events_of(b->desc, b->content, b->events);
     int left;
 
-#ifdef PLANT_DEDUPE_OFF
-    return (int)b->events;
-#endif
     if (b->events == 0)
         return 0;
     left = dedupe_admit(s->dedupe, &events, index, b, b->verdict, s->first);
@@ -463,10 +457,6 @@ static int apply_block(struct store *s, const struct log_record *r, const void *
     struct block_view v;
     int e;
 
-#ifdef PLANT_DEDUPE_NOT_APPLIED
-    if (how == APPLY_OTHERS)
-        return 0;
-#endif
     if (!s->have_hash_key || block_view(&v, payload, r->payload_bytes) < 0)
         return -EBADMSG;
     if (s->content_index != r->index)
@@ -544,23 +534,15 @@ static void store_save(void *arg, struct cluster_checkpoint *c)
     struct store *s = arg;
 
     static_assert(STORE_HISTORY_MAX == sizeof m->history / sizeof m->history[0], "entry.options");
-#ifdef PLANT_WITHDRAWN_NOT_SAVED
-    saved_put_settings(c, &s->settings, NULL);
-#else
     saved_put_settings(c, &s->settings, s->expiry.withdrawn);
-#endif
     m->event_ns_max = s->event_ns_max;
     gaps_copy(&c->gaps, s->gaps);
     loads_copy(&c->loads, s->loads);
     m->history_count = (pb_size_t)s->history_n;
     memcpy(m->history, s->history, s->history_n * sizeof s->history[0]);
-#ifndef PLANT_POSITIONS_NOT_SAVED
     c->positions = s->positions.n;
     memcpy(c->position, s->positions.at, s->positions.n * sizeof s->positions.at[0]);
-#endif
-#ifndef PLANT_RULES_NOT_SAVED
     rules_copy(&c->rules, s->rules);
-#endif
 }
 
 static int store_load(void *arg, const struct cluster_checkpoint *c)
@@ -576,9 +558,6 @@ static int store_load(void *arg, const struct cluster_checkpoint *c)
     s->event_ns_max = m->event_ns_max;
     s->log_first = m->has_begins ? m->begins.index : 0;
     s->lost = m->begins.lost;
-#ifdef PLANT_FORGETS_AT_START
-    s->log_first = m->index;
-#endif
     e = saved_get_settings(c, &s->settings) ?: saved_get_withdrawn(c, &withdrawn);
     if (e != 0)
         return e;

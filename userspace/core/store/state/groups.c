@@ -83,9 +83,7 @@ static void enter_term(sluice_v1_NamedPosition *at, const struct log_record *r)
     if (share_rollback_is_due(at, r->term >> CLUSTER_EPOCH_SHIFT)) {
         end_hold(at);
         end_want(at);
-#ifndef PLANT_GROUP_OLD_EPOCH
         at->generation = 0;
-#endif
     } else if (at->holder[0] != '\0') {
         at->renewed_ns = r->time_ns;
     }
@@ -178,9 +176,6 @@ static void join(sluice_v1_NamedPosition *at, const struct log_record *r,
         return;
     }
     end_want(at);
-#ifdef PLANT_GROUP_ROLLBACK_ONCE
-    at->rollback = at->rollback && at->generation == 0;
-#endif
     at->generation = r->index;
     position_hold(at, r, c);
 }

@@ -229,11 +229,7 @@ static void go_on(const struct applying *a, sluice_v1_NamedPosition *at,
         return;
     if (c->keeps_rollbacks)
         share_rollback_note_move(at, a->record, c);
-#ifdef PLANT_POSITION_BACK
-    if (c->index != 0)
-#else
     if (c->index != 0 && position_is_before(at, c->index, c->slot))
-#endif
         position_move(at, a->record, c);
 }
 
@@ -331,10 +327,8 @@ static bool decode_change(pb_istream_t *s, const pb_field_t *field, void **arg)
     (void)field;
     if (!pb_decode(s, sluice_v1_PositionChange_fields, &c))
         return false;
-#ifndef PLANT_POSITION_OF_ANOTHER_LOG
     if (a->message->epoch != a->record->term >> CLUSTER_EPOCH_SHIFT)
         return true;
-#endif
     apply_change(a, &c);
     return true;
 }

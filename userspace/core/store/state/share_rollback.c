@@ -74,9 +74,6 @@ void share_rollback_note_move(sluice_v1_NamedPosition *at, const struct log_reco
 
 static bool began_too_late(const sluice_v1_NamedPosition *at, const sluice_v1_PositionChange *c)
 {
-#ifdef PLANT_GROUP_STAYS_AHEAD
-    return false;
-#endif
     return c->has_resume && at->began_epoch > c->results_epoch &&
            (c->resume.index < at->began_index ||
             (c->resume.index == at->began_index && c->resume.slot < at->began_slot));

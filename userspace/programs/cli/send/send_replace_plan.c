@@ -139,9 +139,6 @@ int send_replace_plan(struct send_run *r)
     const bool may_hide = p->rows.contents.n > 0 && (n > 0 || send_replace_has_stale(&p->found));
     int rc = may_hide ? send_replace_admin_begin(r) : 0;
 
-#ifdef PLANT_REPLACE_IGNORES_NOTES
-    n = 0;
-#endif
     for (size_t i = 0; rc == 0 && may_hide && i < n; i++) {
         const sluice_v1_Withdrawal range = load_range_withdrawal(&noted[i]);
 

@@ -59,11 +59,7 @@ static struct rollback_stream *stream_of(struct rollback *k, const char *name)
 
 bool rollback_tend(struct rollback *k)
 {
-#ifdef PLANT_ROLLBACK_WITHOUT_GAPS
-    const bool has_answer = false;
-#else
     const bool has_answer = feed_gaps_take(k->feed, &k->gaps);
-#endif
 
     for (uint32_t i = 0; has_answer && i < k->gaps.n; i++) {
         struct rollback_stream *s = stream_of(k, k->gaps.gap[i].stream);

@@ -110,9 +110,6 @@ void exchange_book_store(struct exchange_stream *s, const struct book_update *u,
         exchange_store(s, part.at, wire_left(&part), &edit);
         edit.previous_ns = 0;
     }
-#ifdef PLANT_BOOK_RANGE_UNSTATED
-    return;
-#endif
     if (u->is_snapshot && book_range_is_bounded(&s->book.range)) {
         exchange_range_describe(&s->book.range, scratch_begin(s));
         scratch_store_at(s, time_ns, u->number,
@@ -342,10 +339,6 @@ void exchange_book_restart(struct exchange_stream *s, const char *why)
     if (why != NULL) {
         feed_error(x->feed, "the book of %s begins again, because %s", s->symbol->name, why);
         s->symbol->failures += s->book.state != BOOK_FAILED;
-#ifdef PLANT_BOOK_RESTARTS_OTHERS
-        EACH_STREAM (other, l)
-            exchange_book_restart(other, NULL);
-#endif
     }
     if (exchange_stream_is_live(s))
         interruption_store(s);

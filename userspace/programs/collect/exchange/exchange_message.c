@@ -138,12 +138,6 @@ static void refused_take(struct reading *r, const struct mapped *m)
 static void number_cover(const struct reading *r, struct exchange_stream *s, uint64_t number,
                          uint64_t time_ns)
 {
-#ifdef PLANT_TRADES_COVER_SKIPPED
-    if (s->range.last != 0 && s->range.last < number) {
-        s->range.last = number;
-        feed_cover(r->exchange->feed, &s->range);
-    }
-#endif
     if (!r->is_answer)
         exchange_fill_note(s, number, time_ns);
     s->range.only_closes = r->is_answer;

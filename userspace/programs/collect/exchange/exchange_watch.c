@@ -91,9 +91,6 @@ static void market_note(struct exchange *x)
 
     if (x->now_ns - x->sample_ns >= allowed_ns / 4 * 3)
         x->reopening_ns = x->now_ns + allowed_ns / 2;
-#ifdef PLANT_REOPENING_IS_SILENCE
-    x->reopening_ns = 0;
-#endif
     x->sample_ns = x->now_ns;
 }
 

@@ -507,9 +507,6 @@ int ticks_add(struct making *m)
                 : 0;
 
     e = e ?: add_ticks(&a) ?: one_sided_add(&a.one_sided);
-#ifdef PLANT_BARS_TIES_BY_SEGMENT
-    a.has_sequences = false;
-#endif
     /* If two parts have trades at a bar's first or last timestamp, only these tell their order. */
     for (uint32_t i = 0; e == 0 && a.has_sequences && i < m->set.n; i++) {
         const struct bar *b = &m->set.at[i];

@@ -59,10 +59,6 @@ static unsigned sees_beside(const struct query *q, const struct event_group *g,
 {
     const struct withdrawal_scope *s = &w->scope;
 
-#ifdef PLANT_SCAN_SHOWS_WITHDRAWN
-    if (g->first == g->last)
-        return SEES_ALL;
-#endif
     if (!withdrawal_meets(w, MAX(g->first, q->first), MIN(g->last, q->last)) ||
         s->from_ns > g->time_max || withdrawal_last_ns(w) < g->time_min ||
         !withdrawal_has_type(w, g->type) ||

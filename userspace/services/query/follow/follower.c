@@ -175,9 +175,6 @@ enum follow_code follower_start_after(struct follower *f, const struct record_so
     f->known = (struct expiry){ 0 };
     if (code != FOLLOW_OK || f->counts_expired || f->is_untold || !may_be_told(&f->at, &f->expiry))
         return code;
-#ifdef PLANT_TOLD_FOR_EVER
-    f->known = f->expiry;
-#endif
     start_scout(f, log);
     return code;
 }
@@ -252,10 +249,8 @@ static enum follow_code check_beginning(struct follower *f, const struct record_
     log->expiry(log->arg, &f->expiry);
     if (f->next >= f->expiry.first)
         return FOLLOW_OK;
-#ifndef PLANT_PRUNED_UNTOLD
     if (has_missed(f) || !expiry_has_pruned_none(&f->expiry, f->next, f->next_slot))
         return fault_pruned(ret_fault, log, f->expiry.first);
-#endif
     f->next = f->expiry.first;
     f->next_slot = 0;
     risk_lookup_close(&f->risk);
@@ -293,12 +288,10 @@ static int offer(struct follower *f, const struct record_source *log, const stru
 
     if (e != 1)
         return e;
-#ifndef PLANT_FOLLOWS_WITHDRAWN
     if (f->expiry.withdrawn != NULL)
         by = withdrawn_find_event(f->expiry.withdrawn, f->record.index, f->record.index,
                                   f->view.payload + f->view.desc[slot].offset,
                                   f->view.desc[slot].bytes);
-#endif
     if (by != NULL && (has_expired || !may_be_lost(f, log, by->entry)))
         return 0;
     if (has_expired && !f->counts_expired && !is_seen(f, &f->known, slot))
@@ -310,10 +303,8 @@ static int offer(struct follower *f, const struct record_source *log, const stru
     if (by != NULL)
         return follower_must_wait(f, log, by->entry) ? RECEIVER_PAUSE : 0;
     if (has_expired) {
-#ifndef PLANT_EXPIRED_UNTOLD
         f->expired++;
         f->expired_at = f->record.index;
-#endif
         return 0;
     }
     e = to->take(to->arg, &event);

@@ -205,9 +205,6 @@ int position_find_last_event(const struct record_source *log, uint64_t last,
             }
             if (events < 0)
                 return events;
-#ifdef PLANT_LAG_OF_ALL_ENTRIES
-            events++;
-#endif
             if (events > 0)
                 found = at;
         }
@@ -408,9 +405,6 @@ static enum follow_code check_pruned_epoch(const struct record_source *log,
     const struct ingestion_id kept = { at->epoch, end.next - 1, POSITION_RECORD_END };
     const bool is_restored = epoch_restore_between(at->epoch, end.epoch_next);
 
-#ifdef PLANT_PRUNE_HIDES_TAKE_BACK
-    return fault_pruned(ret, log, before->index + 1);
-#endif
     if (e < 0)
         return fault_unreadable(ret, before->index, e);
     if (end.epoch_last == at->epoch)
@@ -483,9 +477,6 @@ static enum follow_code check(const struct record_source *log, const struct inge
         return fault_no_log(ret);
     if (index >= first && (e = position_of_record(log, index, &there)) < 0)
         return fault_unreadable(ret, index, e);
-#ifdef PLANT_POSITION_OF_ANY_EPOCH
-    there.epoch = at->epoch;
-#endif
     if (there.index == at->index && there.epoch == at->epoch && at->index > 0)
         return at->slot <= there.slot || at->slot >= POSITION_RECORD_END
                    ? FOLLOW_OK
@@ -497,10 +488,6 @@ static enum follow_code check(const struct record_source *log, const struct inge
         return FOLLOW_OK;
     if ((e = position_of_record(log, last, &end)) < 0)
         return fault_unreadable(ret, last, e);
-#ifdef PLANT_STALE_NODE_TAKES_BACK
-    if (at->epoch > end.epoch && at->index >= first && at->index <= last)
-        return fault_taken_back(ret, &there, false);
-#endif
     if (at->epoch > end.epoch && epoch_restore_between(at->epoch, end.epoch))
         return fault_other_history(ret, at->epoch, end.epoch);
     /* A node that has not heard of a failover knows nothing about the positions after it. */
@@ -601,9 +588,6 @@ static enum follow_code check_certain(const struct record_source *log,
     struct ingestion_id end = { 0 }, next = { 0 };
     int e;
 
-#ifdef PLANT_UNCERTAIN_IS_KEPT
-    return FOLLOW_OK;
-#endif
     if (name->epoch == 0 || at->index == 0)
         return FOLLOW_OK;
     if (position_of_record(log, last, &end) == 0 && end.epoch < name->epoch &&

@@ -43,9 +43,6 @@ static int await_index(struct index_loan *l, struct file_loan *f, uint64_t wait_
         if (job_is_hurried(l->job) || !sleep_briefly(l->job))
             return -EAGAIN;
         waited_ns += job_now_ns(l->job) - asked_ns;
-#ifdef PLANT_LOAN_WAITS_FOR_EVER
-        waited_ns = 0;
-#endif
         if (waited_ns >= wait_ns)
             return -ETIME;
         job_progress(l->job);
@@ -94,10 +91,8 @@ static int check_copy(int dir, const struct sealed_segment *s, uint64_t origin,
         return -EOPNOTSUPP;
     if (h->epoch != s->epoch || h->first != s->first || h->next != s->next)
         return -EXDEV;
-#ifndef PLANT_LOAN_OF_OTHER_HISTORY
     if (memcmp(digest, h->digest, sizeof digest) != 0)
         return -EXDEV;
-#endif
     if (h->risk_origin == origin)
         return 0;
     e = h->risk_origin < origin ? index_get_state(copy, &state, &bytes) : -ERANGE;

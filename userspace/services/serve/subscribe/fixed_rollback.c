@@ -31,9 +31,6 @@ void fixed_rollback_plan(struct fixed_rollback *ret, const struct record_source 
     ret->is_known = reader->after.index != 0 &&
                     (!reader->has_lost_grant || reader->after.epoch <= epoch) &&
                     (reader->after_epoch <= epoch || position_is_after(&reader->after, &last));
-#ifdef PLANT_FIXED_NOT_TOLD
-    ret->is_known = true;
-#endif
     if (ret->is_known)
         return;
     ret->parting = position_is_after(&parting, &last) ? last : parting;

@@ -83,11 +83,9 @@ static unsigned find_resume(struct member_request *m, const struct record_source
 
     if (position_of_parting(log, granted->epoch, &resume, &fault) != FOLLOW_OK)
         return subscription_fail(ret_error, CODE(NOT_READY), "%s", fault.message);
-#ifndef PLANT_GROUP_FORGETS_BACKLOG
     if (committed->index != 0 && position_is_after(&resume, committed) &&
         position_check(log, granted, &fault) == FOLLOW_TAKEN_BACK)
         resume = *committed;
-#endif
     if (position_is_after(&m->begin, &resume))
         m->begin = resume;
     /* Going back undoes results, which the log has to deliver again. */
@@ -142,10 +140,8 @@ static unsigned check_owner(struct member_request *m, const struct record_source
         (void)fault_unreadable(&fault, generation, e);
         return subscription_fail(ret_error, CODE(NOT_READY), "%s", fault.message);
     }
-#ifndef PLANT_GROUP_ANY_GENERATION
     if (!positions_has_join(&record, payload, m->subscribe->name))
         m->last_generation = LAST_GENERATION_OF_OTHER_GROUP;
-#endif
     return 0;
 }
 
@@ -169,10 +165,6 @@ static unsigned take_last_commit(struct member_request *m, const struct record_s
         return subscription_fail(ret_error, CODE(SUBSCRIPTION),
                                  "this member's last generation is from another cluster, whose "
                                  "positions mean nothing here: start with empty results");
-#ifdef PLANT_GROUP_OLD_EPOCH
-    m->generation = granted.index;
-    m->committed = committed;
-#endif
     if (granted.epoch != m->epoch) {
         m->last_generation = LAST_GENERATION_ENDED;
         m->results_epoch = granted.epoch < m->epoch ? granted.epoch : 0;
@@ -299,10 +291,8 @@ static enum step next_step(const struct member_stream *s, const struct record_so
     /* Heartbeats take at most every other turn, so events still flow if turns are seconds apart. */
     if (is_heartbeat_due && !s->made_heartbeat)
         return idle;
-#ifndef PLANT_GROUP_NO_LEASE
     if (now_ns >= m.leased_ns)
         return idle;
-#endif
     if (m.grants != s->grants)
         return STEP_ASSIGNMENT;
     if (s->generation[0] == '\0' || s->has_sent_revoke)
@@ -311,10 +301,8 @@ static enum step next_step(const struct member_stream *s, const struct record_so
         return STEP_MISSED;
     if (m.state == MEMBER_REVOKING || subscription_has_caught_up(s->subscription))
         return STEP_REVOKE;
-#ifndef PLANT_GROUP_NO_CREDIT
     if (s->sent - s->finished >= MEMBER_FRAMES_MAX)
         return idle;
-#endif
     return subscription_is_due(s->subscription, log, now_ns) ? STEP_EVENTS : idle;
 }
 
@@ -385,9 +373,6 @@ static unsigned plan_catch_up(struct member_stream *s, const struct record_sourc
         start = position_is_after(&start, &g->shares.after[k]) ? g->shares.after[k] : start;
         until = position_is_after(&until, &parting) ? parting : until;
     }
-#ifdef PLANT_GROUP_UNDOES_KEPT
-    behind = 0;
-#endif
     s->catching_up = behind;
     s->catch_up_start = start;
     s->has_caught_up = false;
@@ -535,10 +520,8 @@ bool member_stream_ack(struct member_stream *s, const struct record_source *log,
     }
     if (s->generation[0] == '\0')
         return true;
-#ifndef PLANT_GROUP_OLD_COMMIT
     if (strcmp(ack->generation, s->generation) != 0)
         return true;
-#endif
     if (is_commit && subscription_ack(s->subscription, log, &at)) {
         const sluice_v1_ExpiryReport *report = subscription_acked_report(s->subscription);
 

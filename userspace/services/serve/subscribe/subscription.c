@@ -252,9 +252,6 @@ static void start_at_name(struct subscription *s, const struct record_source *lo
     struct ingestion_id at = name->at, last;
     bool stays = name->continued ? s->has_after : name->is_new && position_is_same(&at, &s->begun);
 
-#ifdef PLANT_ACK_BEATS_AFTER
-    stays = stays && !position_is_after(&at, &s->begun);
-#endif
     if (stays && position_is_after(&s->begun, &at))
         s->had = s->begun;
     if (stays && s->fault.code == FOLLOW_OK)
@@ -442,13 +439,7 @@ static int selects_assigned(void *arg, uint64_t index, const struct block_view *
 
 /* Has the follower just passed expired events that no report covers? The member is told before
  * it gets a later event, whose commit would hide the loss from the share's next holder. */
-static bool has_unreported(const struct subscription *s)
-{
-#ifdef PLANT_GROUP_TOLD_LATE
-    return false;
-#endif
-    return s->follower.expired > 0;
-}
+static bool has_unreported(const struct subscription *s) { return s->follower.expired > 0; }
 
 static bool is_skipped(const struct membership *m, const struct event_out *event)
 {

@@ -26,9 +26,6 @@ static int expire(struct iceberg *t, struct bucket_call *c, uint64_t keep_ms)
 {
     json_t *next = iceberg_metadata_next(t->metadata, false);
 
-#ifdef PLANT_ICEBERG_CLEANS_UNFENCED
-    t->standing = ICEBERG_AUTHOR;
-#endif
     if (next == NULL)
         return ICEBERG_NO_MEMORY(c);
     if (iceberg_metadata_expire(next, keep_ms) > 0 || t->standing != ICEBERG_AUTHOR)

@@ -46,9 +46,7 @@ static int create_version(struct iceberg *t, struct bucket_call *c, const char *
             e = stale(t, c);
         free(found);
     }
-#ifndef PLANT_ICEBERG_FREED_NUMBER
     e = e ?: iceberg_expect_newest(t, c, t->version + 1, ret);
-#endif
     if (e == 0 || e == -ESTALE || e == -ECANCELED)
         return e;
     strcpy(why, c->why);

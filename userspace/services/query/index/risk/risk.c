@@ -541,9 +541,6 @@ static int take_known(struct risk *r, struct wire *w, uint64_t since)
     w->at += bytes;
     if (!wire_varint(w, &ago) || ago > r->now - since || !take_usual(w, &k->usual))
         return -EILSEQ;
-#ifdef PLANT_RISK_ALL_SEEN_NOW
-    ago = 0;
-#endif
     k->used = r->now - ago;
     return 0;
 }
