@@ -9,12 +9,12 @@ from pathlib import Path
 
 from archive_rig import LARGE, send_large, well
 from job_rig import reached
-from pages import blocks, section, shell
+from pages import blocks, introduction, section, shell
 from sluice_cluster import Cluster
 from sluice_node import Node, wait_until
 from test_gaps import Producer, listed, ranges
 
-ENCRYPTION, GAPS = "docs/operate/encryption.md", "docs/send/gaps.md"
+ENCRYPTION, FILL = "docs/operate/encryption.md", "docs/send/fill.md"
 PACKING = {"log__segment_bytes": "1MiB", "log__pack_after_s": 0, "log__pack_padded_after_s": 0}
 RECORDS = 20  # more than a segment holds
 
@@ -107,7 +107,7 @@ def test_a_vendors_file_fills_a_gap_without_second_copies(tmp_path: Path) -> Non
         node.set("gaps.wait_ms", "10")
         feed.tcp(node, 4709, 4710, 4713, 4714)
         assert wait_until(lambda: ranges(node), "the gap") == [(4711, 4712)]
-        (script,) = blocks(section(GAPS, "Fill a gap from a vendor's file"), "sh")
+        (script,) = blocks(introduction(FILL), "sh")
         script = script.replace("sluice send", f"sluice send --address 127.0.0.1:{node.port}")
         shell(f"export SLUICE_SOCKET={node.socket}\n{script}", tmp_path, ())
         wait_until(lambda: not listed(node)["gaps"], "the gap is dismissed")

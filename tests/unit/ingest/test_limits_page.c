@@ -206,7 +206,7 @@ static void every_figure_on_the_page_is_the_codes(void **state)
         { "symbols of a query", WATCH_LIST_MAX, "", 0, false },
         { "sources of a query", ITEMS(sluice_v1_QueryRequest, sources), "", 0, false },
         { "types of a query", ITEMS(sluice_v1_QueryRequest, types), "", 0, false },
-        { "groups or bars of a result", QUERY_GROUPS_MAX, "", 0, false },
+        { "groups of a result", QUERY_GROUPS_MAX, "", 0, false },
         { "queries at one time", TASKS_MAX, "", 0, false },
         { "programs that read from a node", c.ingest.tcp.readers_max, "",
           most_of("ingest.tcp.readers_max"), false },
