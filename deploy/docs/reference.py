@@ -140,6 +140,13 @@ def command_help(usage: str, shared: dict[str, str], exit_codes: str, earlier: d
     return fence(re.sub(r"\n{3,}", "\n\n", usage)) + after
 
 
+def without_inherited(name: str, sections: dict[str, str]) -> str:
+    """Leaves out a subcommand's synopsis if that only repeats its name, and shared options that equal its command's."""
+    text, _, own = sections[name].replace(f"```text\n{name}\n\n", "```text\n").partition("Shared options: ")
+    inherited = sections[" ".join(name.split()[:2])].partition("Shared options: ")[2]
+    return text if own == inherited else text + "Shared options: " + (own or "none.\n\n")
+
+
 def commands(programs: Path, part: str) -> str:
     def links(names: Iterable[str], prefix: str) -> str:
         return ",\n".join(f"[{name.removeprefix(prefix)}](#{name.replace(' ', '-')})" for name in names)
@@ -161,7 +168,7 @@ def commands(programs: Path, part: str) -> str:
         if subs := subcommands(usage):
             text += links((f"{name} {sub}" for sub in subs), name + " ") + "\n\n"
         sections[name] = command_help(without_repeats(name, helps), shared, exit_codes, sections)
-        text += sections[name]
+        text += sections[name] if name in parents else without_inherited(name, sections)
     return text
 
 
@@ -214,12 +221,12 @@ def http_api(programs: Path, part: str) -> str:
         choices = [schema["const"]] if "const" in schema else schema.get("enum", [])
         values = [f"`{choice}`" for choice in choices] or [schema.get("type", "")]
         values += [f"{word} {json.dumps(schema[word])}" for word in ("minimum", "maximum", "default") if word in schema]
-        return [f"`{p['name']}`", p["in"] + (", required" if p.get("required") else ""), ", ".join(values),
-                markdown(p.get("description", ""))]
+        values += ["required"] * p.get("required", False) + [f"in the {p['in']}"] * (p["in"] != "query")
+        return [f"`{p['name']}`", ", ".join(values), markdown(p.get("description", ""))]
 
     routes = {f"`{method.upper()} {path}`": route
               for path, methods in api["paths"].items() for method, route in methods.items()}
-    shared_parameters, parameters = factor_out("Shared parameters", ["parameter", "in", "values", "meaning"], [
+    shared_parameters, parameters = factor_out("Shared parameters", ["parameter", "values", "meaning"], [
         [parameter(p) for p in map(resolve, route["parameters"]) if p["in"] != "path" or "description" in p]
         for route in routes.values()])
     shared_statuses, statuses = factor_out("Shared statuses", ["status", "response"], [

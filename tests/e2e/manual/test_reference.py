@@ -54,12 +54,14 @@ def test_each_command_names_all_its_flags_and_the_page_has_all_its_help() -> Non
     _, *parts = re.split(r"^##+ (.*)\n", page, flags=re.MULTILINE)
     sections, lines = dict(zip(parts[::2], parts[1::2])), {line.strip() for line in page.splitlines()}
     for name, usage in sluice_helps(Path(BIN, "sluice")).items():
-        text = sections[name].replace("#connection-options", sections["Connection options"])
+        inherited = sections[" ".join(name.split()[:2])].partition("Shared options: ")[2]
+        text = sections[name] + ("" if "Shared options: " in sections[name] else inherited)
+        text = text.replace("#connection-options", sections["Connection options"])
         flags = set(re.findall(f"^  ({OPTION.pattern})", usage, re.MULTILINE))
         assert flags - {"--help"} <= set(OPTION.findall(text)), name
         usage = re.sub(r"^(Subcommands:|For a subcommand's|Exit codes:).*\n(.+\n)*", "", usage, flags=re.MULTILINE)
         usage = re.sub(rf"^  {name}( \w+){{0,2}}$", "", usage, flags=re.MULTILINE)  # an example of a synopsis
-        assert {line.strip() for line in usage.splitlines()} - {"Common options:"} <= lines, name
+        assert {line.strip() for line in usage.splitlines()} - {"Common options:", name} <= lines, name
 
 
 def test_the_guides_name_only_commands_and_options_that_exist() -> None:
