@@ -97,14 +97,8 @@ LIB_SRC   := $(filter-out $(MAINS),$(sort $(shell find userspace cluster -name '
 LLHTTP    := $(if $(LLHTTP_LIBS),,$(patsubst %,$(OUT)/llhttp/%.o,llhttp api http))
 LIB_OBJ   := $(LIB_SRC:%.c=$(OUT)/%.o) $(GEN_C:%.c=%.o) $(LLHTTP)
 CORE      := $(OUT)/core.a
-TESTLIB_O := $(patsubst %.c,$(OUT)/%.o,$(filter-out $(BPF),$(wildcard tests/lib/*.c)))
-TESTLIB   := $(OUT)/tests.a
-UNIT_SRC  := $(wildcard tests/unit/*/test_*.c)
-UNIT      := $(addprefix $(OUT)/unit/,$(basename $(notdir $(UNIT_SRC))))
-FUZZ      := $(patsubst tests/fuzz/%.c,$(OUT)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
-BENCH     := $(patsubst tests/bench/%.c,$(OUT)/bench/%,$(wildcard tests/bench/bench_*.c))
 
-.PHONY: all help deps test demo fuzz test-web test-ecosystem clients test-clients bench-clients bench-questions sim sim-mutants instructions instructions-update bench bench-page bench-release bench-peers check-full check-netns install deb wheel cross docs tidy lint clean
+.PHONY: all help deps test demo fuzz test-web test-ecosystem clients test-clients bench-clients bench-questions sim sim-mutants instructions instructions-update bench bench-page bench-release bench-peers check-full check-netns deb wheel cross docs tidy lint clean
 .DELETE_ON_ERROR:
 .SECONDARY:
 
@@ -132,6 +126,16 @@ libraries: ## list the libraries and tools that the build needs, and what is fou
 libraries-found:
 	@$(NEEDS) >/dev/null
 
+# Every object depends on this file, which is rewritten when the flags differ from those of the last build. -Werror
+# changes no object, so it does not count.
+FLAGS := $(filter-out -Werror,$(CC) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS) $(BPF_CC) $(BPF_CFLAGS))
+ifneq ($(FLAGS),$(file <$(OUT)/flags))
+.PHONY: $(OUT)/flags
+endif
+$(OUT)/flags:
+	@mkdir -p $(@D)
+	@printf %s '$(subst ','\'',$(FLAGS))' >$@
+
 # C includes "proto/NAME.pb.h", so nanopb reads copies under that name, without the options for other languages.
 # They are installed, too, for programs that import "proto/NAME.proto".
 $(PROTO_C): $(GEN)/proto/%: proto/sluice/v1/%
@@ -146,10 +150,10 @@ $(GEN)/%.pb.c $(GEN)/%.pb.h &: $(GEN)/%.proto %.options | $(PROTO_C) libraries-f
 	@said=$$(protoc --plugin=protoc-gen-nanopb=$(NANOPB_PLUGIN) -I$(GEN) --nanopb_out="-q -f$*.options:$(GEN)" $< 2>&1); \
 	  code=$$?; printf %s "$$said" | grep -v '^Breaking circular dependency at message sluice_v1_Receipt ' >&2; exit $$code
 
-$(GEN)/%.o: $(GEN)/%.c $(GEN_H)
+$(GEN)/%.o: $(GEN)/%.c $(GEN_H) $(OUT)/flags
 	@$(CC) $(CPPFLAGS) $(filter-out -Werror,$(CFLAGS)) -c -o $@ $<
 
-$(OUT)/%.bpf.o: %.bpf.c | libraries-found
+$(OUT)/%.bpf.o: %.bpf.c $(OUT)/flags | libraries-found
 	@mkdir -p $(@D)
 	@echo "  BPF $<"
 	@$(BPF_CC) $(BPF_CFLAGS) -MD -MP -c -o $@ $<
@@ -159,12 +163,12 @@ $(GEN)/%.skel.h: $(OUT)/%.bpf.o
 	@$(BPFTOOL) gen skeleton $< name $(*F) >$@
 
 # The generated headers have to exist first. The compiler notes which of them an object depends on.
-$(OUT)/%.o: %.c | $(GEN_H) $(SKEL_H) libraries-found
+$(OUT)/%.o: %.c $(OUT)/flags | $(GEN_H) $(SKEL_H) libraries-found
 	@mkdir -p $(@D)
 	@echo "  CC $<"
 	@$(CC) $(CPPFLAGS) $(CFLAGS) -c -o $@ $<
 
-$(OUT)/llhttp/%.o: /usr/share/llhttp/%.c | libraries-found
+$(OUT)/llhttp/%.o: /usr/share/llhttp/%.c $(OUT)/flags | libraries-found
 	@mkdir -p $(@D)
 	@$(CC) $(LLHTTP_CFLAGS) -DLLHTTP_STRICT_MODE=1 $(filter-out $(WARN),$(CFLAGS)) -c -o $@ $<
 
@@ -183,11 +187,6 @@ $(OUT)/userspace/programs/cli/deploy/deploy_template.o: $(wildcard userspace/pro
 $(OUT)/userspace/services/serve/http/page.o: $(wildcard $(addprefix userspace/services/serve/http/page/,*.* */*))
 
 $(CORE): $(LIB_OBJ)
-	@rm -f $@
-	@ar rcs $@ $^
-
-# An archive, so that a test is linked only with the helpers that it uses.
-$(TESTLIB): $(TESTLIB_O)
 	@rm -f $@
 	@ar rcs $@ $^
 
@@ -216,102 +215,9 @@ $(OUT)/flood: $(OUT)/deploy/demo/flood.o
 	@echo "  LD $@"
 	@$(CC) $(LDFLAGS) -o $@ $^
 
-# The line between two regions, for the tests in namespaces.
-$(OUT)/wan: $(OUT)/tests/netns/wan.o
-	@echo "  LD $@"
-	@$(CC) $(LDFLAGS) -o $@ $^
+include tests/link.mk deploy/install.mk
 
-# That it is enough, and that C++ takes its header, also that of users with an older compiler.
-UNIT += $(OUT)/unit/test_libsluice_cxx
-$(OUT)/unit/test_libsluice_cxx: tests/unit/client/test_libsluice_cxx.cc $(OUT)/libsluice.a
-	@mkdir -p $(@D)
-	@$(CXX) -std=c++17 -Wall -Wextra $(STRICT) -Iuserspace -fsyntax-only $<
-	@$(CXX) -std=c++23 -Wall -Wextra $(STRICT) -Iuserspace $(CFLAGS_$(BUILD)) $(LDFLAGS) -o $@ $^ -lprotobuf-nanopb -lssl -lcrypto -lpthread
-
-# Programs as users of the last release wrote them, with the library of now. Its header comes first, in place of the frozen one.
-$(OUT)/released/%: tests/released/%.c $(OUT)/libsluice.a
-	@mkdir -p $(@D)
-	@$(CC) -std=gnu17 -Wall -Wextra $(STRICT) -include userspace/client/sluice.h -Iuserspace/client $(CFLAGS_$(BUILD)) $(LDFLAGS) -fPIE -o $@ $^ -lprotobuf-nanopb -lssl -lcrypto -lpthread
-
-# The made-up daemon has its log in memory, so it stands in for the query engine (tests/lib/fake_admin.c).
-$(addprefix $(OUT)/,unit/test_admin_query unit/test_admin_remote unit/test_http_serve fuzz/fuzz_admin): \
-  LDFLAGS += -Wl,--wrap=query_answer
-$(OUT)/unit/test_admin_remote: LDFLAGS += -Wl,--wrap=getaddrinfo
-$(OUT)/unit/test_query: LDFLAGS += -Wl,--wrap=sealed_walk_open,--wrap=sealed_read_record
-$(OUT)/unit/test_file_pace: LDFLAGS += -Wl,--wrap=sync_file_range,--wrap=clock_gettime
-$(OUT)/unit/test_trade_sieve: LDFLAGS += -Wl,--wrap=trade_search_run,--wrap=trade_search_lease
-$(OUT)/unit/test_trail_days: LDFLAGS += -Wl,--wrap=tiers_hole_at
-$(OUT)/unit/test_table_amend: LDFLAGS += -Wl,--wrap=amendments_of
-$(OUT)/fuzz/fuzz_sections: LDFLAGS += -Wl,--wrap=sealed_section
-$(OUT)/fuzz/fuzz_send: LDFLAGS += -Wl,--wrap=send_stop_begin,--wrap=send_stop_end
-$(OUT)/fuzz/fuzz_websocket: LDFLAGS += $(foreach f,connect read read_ahead write,-Wl,--wrap=transfer_$f)
-
-# A unit test spends its time in the product and in tests/lib, so its own code is not optimised. The tests of base/ and
-# bpf/ are, because much of the code that they test is in headers.
-$(patsubst %.c,build/release/%.o,$(filter-out tests/unit/base/% tests/unit/bpf/%,$(UNIT_SRC))): \
-  private CFLAGS += -O0 -U_FORTIFY_SOURCE -Wno-format-truncation
-
-# The programs are in one folder, wherever their sources are.
-$(foreach c,$(UNIT_SRC),$(eval $(OUT)/unit/$(basename $(notdir $c)): $(OUT)/$(c:.c=.o)))
-$(OUT)/unit/%: $(TESTLIB) $(CORE)
-	@mkdir -p $(@D)
-	@$(CC) $(LDFLAGS) $(if $(SYSROOT),,$(GOLD)) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LDLIBS) -lcmocka
-
-SIM_OBJ := $(patsubst %.c,$(OUT)/%.o,$(wildcard tests/sim/*.c))
-$(OUT)/sim $(OUT)/coverage/sim: private LDFLAGS += $(shell sed -n 's/^WRAP(\(.*\));/-Wl,--wrap=\1/p' tests/sim/*.c)
-$(OUT)/sim: $(SIM_OBJ) $(TESTLIB) $(CORE)
-	@echo "  LD $@"
-	@$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS)
-
-# The simulator with counters in the files COVERED (tests/sim/coverage.sh).
-$(OUT)/coverage/%.o: %.c $(OUT)/%.o
-	@mkdir -p $(@D)
-	@$(CC) $(CPPFLAGS) $(filter-out -O2 -g -D_FORTIFY_SOURCE=2 -MD -MP,$(CFLAGS)) --coverage -c -o $@ $<
-$(OUT)/coverage/sim: $(SIM_OBJ) $(COVERED:%.c=$(OUT)/coverage/%.o) $(TESTLIB) $(CORE)
-	@$(CC) $(LDFLAGS) --coverage -o $@ $^ $(LDLIBS)
-
-$(OUT)/bench/bench_rules $(OUT)/peers/nats: LDLIBS += -lnats
-$(OUT)/bench/%: $(OUT)/tests/bench/%.o $(TESTLIB) $(CORE)
-	@mkdir -p $(@D)
-	@$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS) -lcmocka
-
-# The programs of `make instructions`.
-COUNTER := $(OUT)/instructions/count $(OUT)/instructions/make_log
-$(OUT)/instructions/count: $(OUT)/tests/instructions/fake_ring.o
-$(OUT)/instructions/count: LDFLAGS += $(shell sed -n 's/^WRAP.[a-z_]*, \([a-z0-9_]*\),.*/-Wl,--wrap=\1/p' tests/instructions/*.c)
-$(OUT)/instructions/%: $(OUT)/tests/instructions/%.o $(TESTLIB) $(CORE)
-	@mkdir -p $(@D)
-	@$(CC) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LDLIBS) -lcmocka
-
-# The load for programs of others, each by a client of its own.
-# PEERS is the user's, for tests/bench/peers.sh: a name of its own.
-PEER_LOADS := $(addprefix $(OUT)/peers/,sluice nats etcd valkey http)
-$(OUT)/peers/%: $(OUT)/tests/bench/peers/%.o $(OUT)/tests/bench/peers/drive.o $(TESTLIB) $(CORE)
-	@mkdir -p $(@D)
-	@$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS) -lcmocka
-
-# The same trades and questions for databases.
-DATABASES := $(addprefix $(OUT)/databases/,sqlite postgres clickhouse)
-$(OUT)/databases/sqlite: LDLIBS += -lsqlite3
-$(OUT)/databases/postgres: LDLIBS += -lpq
-$(OUT)/tests/bench/databases/postgres.o: CPPFLAGS += -isystem $(SYSROOT)/usr/include/postgresql
-$(OUT)/databases/%: $(OUT)/tests/bench/databases/%.o $(TESTLIB) $(CORE)
-	@mkdir -p $(@D)
-	@$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS) -lcmocka
-
-# A fuzz target is linked with libFuzzer in BUILD=fuzz and with a replaying main elsewhere.
-$(OUT)/fuzz/fuzz_target_spec: LDLIBS += -lcurl
-$(OUT)/fuzz/%: $(OUT)/tests/fuzz/%.o $(TESTLIB) $(CORE) $(if $(filter-out fuzz,$(BUILD)),$(OUT)/tests/fuzz/replay.o)
-	@mkdir -p $(@D)
-	@$(CC) $(LDFLAGS) $(if $(filter fuzz,$(BUILD)),-fsanitize=fuzzer) -o $@ $^ $(LDLIBS) -lcmocka
-
-.PHONY: unit fuzzers benches peers databases
-unit: $(UNIT)
-fuzzers: $(FUZZ)
-benches: $(BENCH)
-peers: $(PEER_LOADS)
-databases: $(DATABASES)
-
+# --- commands -------------------------------------------------------------------------------------
 test: ## install what is missing, build, and run the fixed list of tests
 	@deploy/deps.sh test
 	@tests/run.sh quick
@@ -418,69 +324,6 @@ bench-peers: ## install databases, NATS, etcd and Valkey (needs micromamba), and
 	@tests/bench/http_peers.sh build/release
 	@tests/bench/peers.sh build/release
 
-# --- installing ---------------------------------------------------------------------------------
-PREFIX  ?= /usr/local
-BINDIR  ?= $(PREFIX)/bin
-SBINDIR ?= $(PREFIX)/sbin
-LIBDIR  ?= $(PREFIX)/lib
-ZSHDIR  ?= $(PREFIX)/share/zsh/site-functions
-UNITDIR ?= $(PREFIX)/lib/systemd/system
-VERSION := $(shell sed -n 's/^\#define SLUICE_VERSION "\(.*\)"/\1/p' userspace/client/sluice.h)
-RUNNER  := $(DESTDIR)$(PREFIX)/share/sluice/runner
-DOC     := $(DESTDIR)$(PREFIX)/share/doc/sluice
-# The manual links to these, so they are installed at the same paths beside it.
-DOC_LINKED := deploy/config/sluiced.yaml $(wildcard deploy/examples/python/*.py) \
-  proto/sluice/v1/event.proto proto/sluice/v1/wire.proto proto/corporate_action.proto \
-  userspace/client/sluice.h $(wildcard deploy/examples/producers/*) \
-  deploy/demo/consumer.py deploy/examples/kubernetes/producer.yaml tests/bench/report.py tests/released/make.py \
-  $(addprefix userspace/typescript/src/,options.ts send/types.ts read/types.ts) \
-  $(addprefix userspace/java/src/sluice/client/,ClientBuilder.java SluiceProducer.java SluiceConsumer.java) \
-  $(wildcard deploy/examples/typescript/*.mts deploy/examples/java/*.java deploy/examples/c/*.c)
-# The tables of sale conditions keep the place at which users' commands may name them.
-CONDITIONS           := userspace/services/query/bars
-CONDITIONS_INSTALLED := userspace/store/bars
-
-install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it under DESTDIR
-	install -D -m755 $(OUT)/sluice $(DESTDIR)$(BINDIR)/sluice
-	install -D -m755 $(OUT)/sluiced $(DESTDIR)$(SBINDIR)/sluiced
-	install -D -m644 -t $(RUNNER) userspace/programs/runner/node_worker.js userspace/programs/runner/python_worker.py
-	install -m755 userspace/programs/runner/sluice_runner.py $(RUNNER)
-	ln -sfr $(RUNNER)/sluice_runner.py $(DESTDIR)$(BINDIR)/sluice-runner
-	install -D -m644 $(OUT)/libsluice.a $(DESTDIR)$(LIBDIR)/libsluice.a
-	install -D -m644 userspace/client/sluice.h $(DESTDIR)$(PREFIX)/include/sluice.h
-	install -d $(DESTDIR)$(LIBDIR)/pkgconfig $(DESTDIR)$(UNITDIR) $(DESTDIR)$(PREFIX)/share/man/man1 $(DESTDIR)$(PREFIX)/share/man/man8
-	sed -e 's|@PREFIX@|$(PREFIX)|; s|@LIBDIR@|$(LIBDIR)|; s|@VERSION@|$(VERSION)|' deploy/sluice.pc.in >$(DESTDIR)$(LIBDIR)/pkgconfig/sluice.pc
-	install -D -m644 -t $(DESTDIR)$(PREFIX)/share/sluice/proto/proto $(PROTO_C)
-	install -D -m644 -t $(DESTDIR)$(PREFIX)/share/sluice/proto/sluice/v1 $(PROTO)
-	$(OUT)/sluice --man >$(DESTDIR)$(PREFIX)/share/man/man1/sluice.1
-	for c in $$($(OUT)/sluice --complete '' | grep -v '^help$$'); do \
-	  $(OUT)/sluice --man $$c >$(DESTDIR)$(PREFIX)/share/man/man1/sluice-$$c.1 || exit 1; done
-	install -D -m644 deploy/completion/sluice.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/sluice
-	install -D -m644 deploy/completion/sluice.zsh $(DESTDIR)$(ZSHDIR)/_sluice
-	install -m644 deploy/man/sluice-runner.1 $(DESTDIR)$(PREFIX)/share/man/man1/
-	install -m644 deploy/man/sluiced.8 $(DESTDIR)$(PREFIX)/share/man/man8/
-	sed -e 's|@SBINDIR@|$(SBINDIR)|' deploy/systemd/sluiced.service >$(DESTDIR)$(UNITDIR)/sluiced.service
-	sed -e 's|@BINDIR@|$(BINDIR)|' deploy/systemd/sluice-collect.service >$(DESTDIR)$(UNITDIR)/sluice-collect.service
-	install -D -m644 deploy/systemd/sysusers.conf $(DESTDIR)$(PREFIX)/lib/sysusers.d/sluice.conf
-	install -D -m644 deploy/systemd/sysctl.conf $(DESTDIR)$(PREFIX)/lib/sysctl.d/30-sluice.conf
-	install -D -m644 deploy/systemd/tmpfiles.conf $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/sluice.conf
-	install -D -m644 -t $(DOC) README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md STYLE.md LICENSE deploy/systemd/xdp.conf deploy/container/seccomp.json
-	for d in $(sort $(dir $(wildcard docs/*.md docs/*/*.md docs/*/*/*.md))); do install -D -m644 -t $(DOC)/$$d $$d*.* || exit 1; done
-	install -D -m644 -t $(DOC)/$(CONDITIONS_INSTALLED) $(CONDITIONS)/*.yaml
-	sed -i 's|$(CONDITIONS)/|$(CONDITIONS_INSTALLED)/|' $(DOC)/docs/read/bars.md
-	install -D -m644 -t $(DOC) deploy/config/multicast.yaml deploy/config/prod.yaml
-	install -D -m644 -t $(DOC)/prometheus deploy/prometheus/prometheus.yml deploy/prometheus/sluice.rules.yml
-	install -D -m644 -t $(DOC)/rules deploy/rules/*.yaml
-	install -D -m644 -t $(DOC)/examples/aws $(wildcard $(addprefix deploy/examples/aws/*.,json jsonl yaml))
-	install -D -m644 -t $(DOC)/examples/aws/handlers $(wildcard deploy/examples/aws/handlers/*.*)
-	install -m755 deploy/examples/aws/start.sh $(DOC)/examples/aws/
-	install -D -m644 -t $(DOC)/grafana deploy/grafana/sluice.json
-	for f in $(DOC_LINKED); do install -D -m644 $$f $(DOC)/$$f || exit 1; done
-	for d in examples/aws grafana prometheus rules; do ln -sfnr $(DOC)/$$d $(DOC)/deploy/$$d || exit 1; done
-	install -d $(DESTDIR)/etc/sluice
-	test -e $(DESTDIR)/etc/sluice/sluiced.yaml || \
-	  sed -e 's|^  dir: \./sluice-data|  dir: /var/lib/sluice|' deploy/config/sluiced.yaml >$(DESTDIR)/etc/sluice/sluiced.yaml
-
 deb: ## build Debian packages into build/deb, checked by lintian
 	@deploy/deps.sh deb
 	@deploy/debian/make.sh
@@ -488,7 +331,7 @@ deb: ## build Debian packages into build/deb, checked by lintian
 wheel: ## build the Python package into build/wheel
 	@/usr/bin/python3 -B userspace/python/backend.py build/wheel
 
-clients: $(LAYOUT) ## install npm and a JDK, and build the packages for TypeScript and Java into build/clients
+clients: ## install npm and a JDK, and build the packages for TypeScript and Java into build/clients
 	@deploy/deps.sh clients
 	@userspace/typescript/build.sh build/clients
 	@userspace/java/build.sh build/clients

@@ -4,7 +4,7 @@
 #ifndef SLUICE_TESTS_INSTRUCTIONS_WRAP_H
 #define SLUICE_TESTS_INSTRUCTIONS_WRAP_H
 
-/* Begins the definition. The Makefile finds the names by this macro, at the start of a line. */
+/* Begins the definition. tests/link.mk finds the names by this macro, at the start of a line. */
 #define WRAP(type, name, parameters)                                                               \
     type __real_##name parameters;                                                                 \
     type __wrap_##name parameters;                                                                 \

@@ -219,7 +219,7 @@ def long_checks(sample: Sample, changed: list[str], with_turn: bool) -> list[Tas
                "userspace/common/base/protobuf/*.c"],
         arm64: ["deploy/cross.sh", "userspace/common/base/hash.[ch]", "userspace/common/base/crypto/sha256_many.c",
                 "userspace/common/import/json/quick_*"],
-        debian: ["Makefile", "bpf/*", "deploy/deps.sh", "deploy/libraries.sh", "tests/distribution/*"],
+        debian: ["Makefile", "*.mk", "bpf/*", "deploy/deps.sh", "deploy/libraries.sh", "tests/distribution/*"],
         simulator_range(SIMULATOR_FIRST_SEEDS[1 + sample.number("simulator") % 2]): [],  # CI always runs the first
         web: ["userspace/services/serve/http/page/*", "tests/web/*"],
         ecosystem_sample(sample, changed): ["tests/ecosystem/*", "userspace/python/*", "userspace/services/table/*"],

@@ -4,6 +4,7 @@ docs/design/testing.md describes the files, and tests/plant.sh the command.
 """
 import os
 import shutil
+import subprocess
 import sys
 from typing import NamedTuple
 
@@ -89,10 +90,10 @@ def make_tree(build: str, bug: str) -> None:
                             ignore=shutil.ignore_patterns("node_modules", "corpus"))
         else:
             os.symlink(os.path.abspath(name), os.path.join(to, name))
-    for name in [*SOURCES, "gen", "llhttp"]:
+    for name in [*SOURCES, "gen", "llhttp", "flags"]:
         objects = "build/%s/%s" % (build, name)
         if os.path.exists(objects):
-            shutil.copytree(objects, os.path.join(to, objects))
+            subprocess.run(["cp", "-a", objects, os.path.join(to, objects)], check=True)
     for path, text in texts.items():
         assert path.split("/")[0] in SOURCES, "in any other folder, this would change the source itself"
         os.remove(os.path.join(to, path))

@@ -85,7 +85,7 @@
 #define RULE_NAMES       3u    /* "0", "1", ... */
 #define RULE_LETTERS_MAX 8192u /* that one rule ever has */
 
-/* The linker leads the product's calls of `name` to __wrap_name (see the Makefile). */
+/* The linker leads the product's calls of `name` to __wrap_name (see tests/link.mk). */
 #define WRAP(name) extern typeof(name) __real_##name, __wrap_##name
 
 /* Paths that only some runs reach. Each should be in a tenth of them, or more. */
