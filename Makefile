@@ -358,7 +358,7 @@ tidy: ## check style, layout and dependency direction
 	@tests/tidy.sh
 
 lint: ## check C, shell, Python and JavaScript with cppcheck, shellcheck, flake8, mypy and eslint
-	@tests/lint.sh
+	@tests/lint/lint.sh
 
 clean: ## remove everything that was built
 	rm -rf build

@@ -25,7 +25,7 @@ else
   bad "clang-format is not installed (deploy/deps.sh)"
 fi
 
-# Each library stays in the folder that owns it, and each folder uses only those before it in tests/rooms.py.
+# Each library stays in the folder that owns it, and each folder uses only those before it in tests/lint/rooms.py.
 hit=$(grep -lE '#include <(uv|raft)\.h>' "${source[@]}" | grep -v '^cluster/' || true)
 [ -z "$hit" ] || bad "only cluster/ knows libuv and libraft: $hit"
 hit=$(grep -lE '#include <(bpf|xdp)/|skel\.h"' "${source[@]}" | grep -vE '^(bpf/|userspace/core/ingest/(xdp/(attach|prefilter)|udp/afxdp)\.c)' || true)
@@ -38,7 +38,7 @@ hit=$(grep -lE '\bpthread_create\(' "${source[@]}" | grep -v '^userspace/common/
 [ -z "$hit" ] || bad "threads are started by base/thread/thread.h: $hit"
 hit=$(git grep -lE '\b(query_answer|live_query_slice|fetch_one)\(' -- userspace/programs/daemon || true)
 [ -z "$hit" ] || bad "a query goes from serve/ straight down to query/, not through the daemon: $hit"
-tests/rooms.py || rc=1
+tests/lint/rooms.py || rc=1
 
 # At least 20 assertions per 1,000 lines in cluster/ and in the four folders below it. The aim for tests is one line per line of source.
 for f in cluster "userspace/common/base userspace/common/config userspace/common/net userspace/common/telemetry"; do
@@ -52,10 +52,10 @@ want=$(cat "${source[@]}" | wc -l)
 echo "tidy: $have lines of tests for $want lines of source"
 
 # Pages and comments name only files and headings that exist.
-tests/paths.py || rc=1
+tests/lint/paths.py || rc=1
 
 # No decision searches one of our sentences.
-tests/sentences.py || rc=1
+tests/lint/sentences.py || rc=1
 
 # Habits.
 hit=$(grep -nE '\b(TODO|FIXME)\b' "${all[@]}" || true)

@@ -236,7 +236,7 @@ def long_checks(sample: Sample, changed: list[str], with_turn: bool) -> list[Tas
 def linters(sample: Sample, changed: list[str]) -> Task:
     """cppcheck takes minutes for all C files, so it gets the changed ones and twenty others."""
     paths = git("ls-files", "*.c", "*.cc").splitlines()
-    task = step("tests/lint.sh", 200, [], packages="lint")
+    task = step("tests/lint/lint.sh", 200, [], packages="lint")
     task.command += sorted({*sample.draw("cppcheck", paths, 20), *(set(paths) & set(changed))})
     return task
 

@@ -68,7 +68,7 @@ class Choices(unittest.TestCase):
                             ("tests/sim/sick.c", "tests/sim/mutants.sh HUNG_LEADER_SPEAKS")):
             added = ci_names(3, path) - ci_names(3)
             self.assertIn(check, added)
-            self.assertEqual({task.name for task in plan("due", 3, path)}, added | {"tests/lint.sh"})
+            self.assertEqual({task.name for task in plan("due", 3, path)}, added | {"tests/lint/lint.sh"})
 
     def test_a_changed_file_adds_only_its_own_checks(self) -> None:
         for seed in range(6):

@@ -22,7 +22,12 @@ grep -q '^ExecStart=/usr/sbin/sluiced ' "$tree/usr/lib/systemd/system/sluiced.se
 ! grep -rn '@[A-Z]*@' "$tree/usr/lib/systemd" "$tree/usr/lib/pkgconfig" || fail 'a placeholder is left'
 done_with 'make install puts everything where the unit expects it'
 
-exits 0 "$root/tests/paths.py" "$tree/usr/share/doc/sluice"
+would_compile() { make -n -C "$root" BUILD="$(basename "$bin")" "$@" all | grep -c ' -c -o '; }
+expect "$(would_compile)" 0 'the objects that make compiles again'
+expect "$(would_compile CSTD=-std=c23)" "$(would_compile -B)" 'the objects that make compiles with other flags'
+done_with 'objects are reused until their flags change'
+
+exits 0 "$root/tests/lint/paths.py" "$tree/usr/share/doc/sluice"
 done_with 'all links of the installed manual work, and it has every page and heading that a release names'
 
 spared=$(grep -P '^\tdh_compress' "$root/deploy/debian/rules" | grep -oP ' -X\K\S+')

@@ -57,7 +57,7 @@ CONSTANT = re.compile(r'^(?!static\b|extern\b)(?:const )?struct \w+ \**(\w+)(?:\
 def room_of(path: str) -> str:
     rooms = [room for room in ROOMS if path.startswith(room)]
     if not rooms:
-        sys.exit(f'{path} is in none of the rooms of tests/rooms.py')
+        sys.exit(f'{path} is in none of the rooms of tests/lint/rooms.py')
     return max(rooms, key=len)
 
 
@@ -116,7 +116,7 @@ def misplaced_folders() -> list[str]:
     folders = {(root_of(path), path.removeprefix(root_of(path)).split('/')[0]) for path in listed('userspace')}
     with open(ARCHITECTURE, encoding='utf-8') as f:
         tree = f.read().split('```')[1].split()
-    return ([f'{root}{name} is not in that group of tests/rooms.py' for root, name in sorted(folders)
+    return ([f'{root}{name} is not in that group of tests/lint/rooms.py' for root, name in sorted(folders)
              if ROOT_OF.get(name) != root] +
             [f'the tree in {ARCHITECTURE} lacks {name}/' for name in ROOT_OF if name + '/' not in tree])
 
@@ -166,7 +166,7 @@ def folder_circles(arrows: list[Arrow]) -> list[str]:
 
 
 def main() -> int:
-    os.chdir(os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'))
+    os.chdir(os.path.join(os.path.dirname(os.path.abspath(__file__)), '../..'))
     if misplaced := misplaced_folders():
         sys.exit('\n'.join(misplaced))
     sources = read_sources()

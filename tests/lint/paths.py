@@ -30,7 +30,7 @@ ELSEWHERE = (
     '*/NAME.*', '*/FOLDER', '*/format-NAME', 'firm.proto', 'a.c',  # placeholders, and a field of a pattern
 )
 # Inputs of tests, and records of earlier releases.
-NOT_READ = ('tests/fuzz/corpus/', 'tests/released/*/', 'tests/paths.py')
+NOT_READ = ('tests/fuzz/corpus/', 'tests/released/*/', 'tests/lint/paths.py')
 
 LINK = re.compile(r'\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]*))?\)')
 FENCE = re.compile(r'^ *```.*?^ *```$', re.S | re.M)
@@ -103,7 +103,7 @@ def check_installed(directory: str) -> list[str]:
 
 
 def check_source() -> list[str]:
-    os.chdir(os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'))
+    os.chdir(os.path.join(os.path.dirname(os.path.abspath(__file__)), '../..'))
     listed = subprocess.run(['git', 'ls-files', '-z'], capture_output=True, text=True, check=True).stdout
     files = [path for path in listed.split('\0') if os.path.isfile(path)]
     known = endings(files)

@@ -5,10 +5,10 @@
 # With C files as arguments, cppcheck gets only those.
 #
 # Each tool has its settings in its usual file: .shellcheckrc, .flake8, mypy.ini, .eslintrc.json; cppcheck's are in
-# tests/cppcheck.txt and tests/cppcheck.cfg. gcc and clang check the C sources in each build, where WERROR=1 makes a
-# warning an error.
+# cppcheck.txt and cppcheck.cfg beside this script. gcc and clang check the C sources in each build, where WERROR=1
+# makes a warning an error.
 set -uo pipefail
-cd "$(dirname "$0")/.." || exit 1
+cd "$(dirname "$0")/../.." || exit 1
 rc=0
 lint() { # lint TOOL ARGUMENT...: it has to end with 0 and say nothing
   local begun=$SECONDS out
@@ -53,6 +53,6 @@ lint javac -Xlint:all -Werror -d build/javac deploy/examples/producers/Producer.
 # cppcheck looks only at the one configuration that is built here.
 mkdir -p build/cppcheck
 lint cppcheck -q -j"$(nproc)" --cppcheck-build-dir=build/cppcheck --std=c11 --enable=warning --error-exitcode=1 --inline-suppr \
-  --suppressions-list=tests/cppcheck.txt --library=tests/cppcheck.cfg -D__CPPCHECK__ -D_GNU_SOURCE "-D__$(uname -m)__" \
-  -I. -Iuserspace -Iuserspace/{common,core,services,programs} "${c[@]}"
+  --suppressions-list=tests/lint/cppcheck.txt --library=tests/lint/cppcheck.cfg \
+  -D__CPPCHECK__ -D_GNU_SOURCE "-D__$(uname -m)__" -I. -Iuserspace -Iuserspace/{common,core,services,programs} "${c[@]}"
 exit $rc
