@@ -98,7 +98,7 @@ LLHTTP    := $(if $(LLHTTP_LIBS),,$(patsubst %,$(OUT)/llhttp/%.o,llhttp api http
 LIB_OBJ   := $(LIB_SRC:%.c=$(OUT)/%.o) $(GEN_C:%.c=%.o) $(LLHTTP)
 CORE      := $(OUT)/core.a
 
-.PHONY: all help deps test demo fuzz test-web test-ecosystem clients test-clients bench-clients bench-questions sim sim-mutants instructions instructions-update bench bench-page bench-release bench-peers check-full check-netns deb wheel cross docs tidy lint clean
+.PHONY: all help deps test try demo fuzz test-web test-ecosystem clients test-clients bench-clients bench-questions sim sim-mutants instructions instructions-update bench bench-page bench-release bench-peers check-full check-netns deb wheel cross docs tidy lint clean
 .DELETE_ON_ERROR:
 .SECONDARY:
 
@@ -253,6 +253,11 @@ test-clients: clients ## check the client packages, and test all four clients ag
 	@userspace/typescript/check.sh
 	@userspace/java/check.sh
 	@SLUICE_BIN=build/release /usr/bin/python3 -B -m pytest -q $(or $(TESTS),tests/clients)
+
+try: ## install what is missing, build, and leave a node running with sample data
+	@deploy/deps.sh build
+	@deploy/demo/build.sh $(MAKE) -s -j$$(nproc) BUILD=release all
+	@deploy/try.sh build/release
 
 demo: ## install what is missing, build, and show six nodes that lose a region (exit 0 only if every check passes)
 	@deploy/deps.sh build

@@ -1,7 +1,7 @@
 # %% [markdown]
 # # From a file of ticks to a plot of spreads
 #
-# Start a node with `sluiced --dev`. Then run these cells in a notebook (VS Code, or Jupyter with jupytext), or the
+# Start a node with `sluice dev`. Then run these cells in a notebook (VS Code, or Jupyter with jupytext), or the
 # whole file as a script. It needs the packages sluice, pandas, pyarrow and matplotlib.
 
 # %%

@@ -1,21 +1,15 @@
-"""test_guides_operate.py - the first examples of the guides to access control and monitoring print what they show."""
-import pathlib
-
-import pytest
+"""test_guides_operate.py - the first example of the guide to access control prints what it shows."""
+from pathlib import Path
 
 from pages import blocks, section, shell
-from sluice_node import WORK, free_port
+from sluice_node import free_port
 
 
-@pytest.mark.parametrize("page, title", [("docs/operate/auth.md", "Give a producer a token"),
-                                         ("docs/operate/monitoring.md", "Read the metrics")])
-def test_example(page: str, title: str) -> None:
-    text, port = section(page, title), free_port()
+def test_token(tmp_path: Path) -> None:
+    text, port = section("docs/operate/auth.md", "Give a producer a token"), free_port()
     [script], [output] = blocks(text, "sh"), blocks(text, "text")
-    where = pathlib.Path(WORK, pathlib.Path(page).stem)
-    where.mkdir()
-    # The examples use the default ports, which tests cannot share.
-    script = script.replace("7480", str(free_port())).replace("echo '", "echo 'ingest: { port: %d }\n" % port)
+    # The example uses the default port, which tests cannot share.
+    script = script.replace("echo '", "echo 'ingest: { port: %d }\n" % port)
     script = script.replace("sluice send", "sluice send --address 127.0.0.1:%d" % port)
-    shell("trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT\n" + script + "kill $!; wait $!", where,
+    shell("trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT\n" + script + "kill $!; wait $!", tmp_path,
           output.splitlines())

@@ -3,7 +3,7 @@
 The commands are taken out of their pages and run verbatim, in a directory made as the text before them says; only
 the ports and the place of the programs are replaced:
 
-    README.md                 the three commands that send and read events
+    README.md                 the script of `make try`, and the commands that send and read events
     docs/tutorial.md          every command, at its own ports, in a network namespace
     docs/reference/wire-protocol.md  Python over UDP; `sluice get` must find what it sent
     docs/operate/tls.md       "Set up", with its configuration
@@ -21,7 +21,7 @@ from pathlib import Path
 import pytest
 
 from pages import blocks, section, shell, with_dev_cluster
-from sluice_node import ROOT, WAIT_S, WORK, Node, expect, expect_equal, free_port, wait_until
+from sluice_node import BIN, ROOT, WAIT_S, WORK, Node, expect, expect_equal, free_port, wait_until
 
 examples: list[str] = []  # the ids of the events that the programs have sent
 
@@ -87,9 +87,34 @@ def test_python():
     arrived("42")
 
 
-def test_first_commands():
-    """README's commands send and read events"""
-    with_dev_cluster(section("README.md", "Try it"), "first", ("accepted    1000\n", " generate/"))
+def test_first_commands(tmp_path: Path) -> None:
+    """`make try` leaves a node with sample data, also if repeated, and README's commands send and read events there"""
+    text = section("README.md", "Try it")
+    assert re.findall(r"^make (\w+)", blocks(text, "bash")[0], re.MULTILINE) == ["try", "test"]
+    assert re.search(r"\ntry:.*\n(\t.*\n)*\t@deploy/try.sh build/release\n", Path(ROOT, "Makefile").read_text())
+    (tmp_path / "build").mkdir()
+    (tmp_path / "build/release").symlink_to(os.path.abspath(BIN))
+    # Each command substitution ends only if the node has let go of the script's output.
+    shell(f"""export XDG_CONFIG_HOME=$PWD/config TMPDIR=$PWD
+try() {{ {ROOT}/deploy/try.sh build/release --port 0 --name dev; }}
+said=$(try)
+pid=$(grep -oP 'kill \\K\\d+' <<<"$said")
+trap 'kill $pid' EXIT
+console=$(grep -oP '^Console: +\\K.*' <<<"$said")
+again=$(try)
+grep -F "$console" <<<"$again"
+curl -sS "$console/"
+echo "events: $(sluice query --count --as-sent --profile dev)"
+(eval "$(grep '^  ' <<<"$said")")
+{blocks(text, "sh")[0]}""", tmp_path, ("<title>", "events: 10000\n", "accepted    1000\n", " generate/"))
+    wait_until(lambda: not list(tmp_path.glob("sluice-dev.*")), "the node has deleted its data")
+
+
+def test_first_command_fails() -> None:
+    """`make try` fails with the reason if the node does not start"""
+    done = subprocess.run([f"{ROOT}/deploy/try.sh", BIN, "--nodes", "2"], env=os.environ | {"XDG_CONFIG_HOME": WORK},
+                          capture_output=True, text=True, timeout=WAIT_S, check=False)
+    assert done.returncode != 0 and "--nodes" in done.stderr and not done.stdout
 
 
 def test_dev():
@@ -124,6 +149,13 @@ def test_tutorial():
                      ('"accepted":1,"duplicates":0,"refused":0', '"accepted":0,"duplicates":1,"refused":0',
                       "accepted    10000\n", "TRADE feed-1/T-1 DEMO~ 187.50 x 100\n", "\ntrade,feed-1,T-1,",
                       "\n3\n3\n3\n"), own_network())
+
+
+def test_metrics() -> None:
+    """the first commands of docs/operate/monitoring.md print what it shows"""
+    if not own_network():
+        pytest.skip("this user cannot make a network namespace")
+    with_dev_cluster(section("docs/operate/monitoring.md", "Read the metrics"), "metrics", (), own_network())
 
 
 def test_tls():
