@@ -207,7 +207,8 @@ def test_figures():
     expect_equal(int(values["sluice_event_latency_seconds_count"]), total["decoded"], "events with a latency")
     families = re.findall(r"^# HELP (\S+) (.*)\n# TYPE \1 (\w+)$", text, re.M)
     with open(os.path.join(ROOT, "docs/reference/metrics.md"), encoding="utf-8") as page:
-        rows = re.findall(r"^\| `(sluice_\w+)\S*` \| (\w+) \| (.*) \|$", page.read(), re.M)
+        rows = [(name, kind or ("counter" if name.endswith("_total") else "gauge"), text) for name, kind, text
+                in re.findall(r"^\| `(sluice_\w+)\S*`(?: \((histogram)\))? \| (.*) \|$", page.read(), re.M)]
     expect_equal(sorted(rows), sorted((name, kind, text) for name, text, kind in families), "the page's rows")
 
 
