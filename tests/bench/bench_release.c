@@ -16,11 +16,12 @@
  *          count is repeated half a second after each response. These are runs of their own, on the
  *          disk, because a query changes when the jobs work.
  *   cluster    three nodes with batches, without queries: the burst and the sustained rate
- *          (tests/lib/measure.h), the busiest node's CPU time, and the peak memory of any node.
+ *          (tests/lib/measure.h), the busiest node's CPU time, the peak memory of any node, and the
+ *          bytes that a node writes for an event.
  *   cluster_single  the same with single events.
  *   backlog    the seconds that three nodes need to catch up after a paced load. Its rate is
  *          SLUICE_BENCH_RATE, or else what OLD sustains in a run of `cluster`.
- *   latency    the receipts of three nodes at 20,000 single events a second.
+ *   latency    the receipts of three nodes at 20,000 single events a second, or SLUICE_BENCH_RATE.
  *   throttled  the same when each node may write only 3,000 times a second
  *          (tests/lib/throttle.h). It needs root.
  *   latency_batches, throttled_batches  these two in batches of 10.
@@ -316,9 +317,9 @@ static struct measured_load cluster_load(const struct lane_kind *kind)
         lane[i] = lane_open(kind, &trio.node[trio_leader(&trio)], 1, 0);
     l = measure_load(lane, LANES, trio.node, TRIO_NODES, measure_sustained_s());
     printf("# %s: %.0f events/s in the burst, %.0f sustained, %.0f ns an event at the busiest node "
-           "and %.0f at all, %.0f MiB\n",
+           "and %.0f at all, %.0f MiB, %.0f bytes written\n",
            getenv("SLUICE_BIN"), l.rate.burst, l.rate.sustained, l.busiest_cpu_ns, l.cpu_ns,
-           l.peak_mib);
+           l.peak_mib, l.written_bytes);
     for (unsigned i = 0; i < LANES; i++)
         lane_close(lane[i]);
     trio_close(&trio);
@@ -345,6 +346,9 @@ static void compare_clusters(char *const bin[BUILDS], const char *name,
                l[NEW].busiest_cpu_ns / l[OLD].busiest_cpu_ns);
         printf("bench release_%s_memory_ratio %.3f ratio\n", name,
                l[NEW].peak_mib / l[OLD].peak_mib);
+        printf("bench release_%s_written_bytes %.0f bytes\n", name, l[NEW].written_bytes);
+        printf("bench release_%s_written_ratio %.3f ratio\n", name,
+               l[NEW].written_bytes / l[OLD].written_bytes);
     }
 }
 
@@ -372,6 +376,7 @@ static void compare_backlogs(char *const bin[BUILDS])
 
 static struct measured_latency receipts(unsigned batch, unsigned seconds, bool is_throttled)
 {
+    const unsigned per_s = howmany(measure_offered() ?: EVENTS_PER_S, batch);
     struct measured_latency l;
     uint64_t sent = 0;
 
@@ -379,7 +384,7 @@ static struct measured_latency receipts(unsigned batch, unsigned seconds, bool i
     (void)measure_rest(trio.node, TRIO_NODES);
     for (unsigned i = 0; i < TRIO_NODES && is_throttled; i++)
         throttle_writes(&trio.node[i], WRITES_PER_S);
-    l = measure_paced(&trio.node[trio_leader(&trio)], batch, EVENTS_PER_S / batch, seconds, &sent);
+    l = measure_paced(&trio.node[trio_leader(&trio)], batch, per_s, seconds, &sent);
     trio_close(&trio);
     if (is_throttled)
         throttle_remove_unused();

@@ -218,6 +218,7 @@ struct measured_load measure_load(struct lane *const lane[], unsigned lanes,
     l.written_bytes_per_s = (double)(written_by_all(node, nodes) - written) / burst_s;
     l.events += lanes_run(lane, lanes, MAX(seconds - burst_s, 0), &tail_ns);
     l.rate.sustained = measure_rate(node, nodes, l.events, seconds_since(start_ns)).sustained;
+    l.written_bytes = (double)(written_by_all(node, nodes) - written) / nodes / (double)l.events;
     for (unsigned i = 0; i < nodes; i++) {
         const double ns = (double)(daemon_cpu_ns(&node[i]) - cpu_ns[i]) / (double)l.events;
 

@@ -45,6 +45,7 @@ struct measured_load {
     uint64_t events;
     struct measured_rate rate;
     double written_bytes_per_s;    /* by all nodes, in the burst */
+    double written_bytes;          /* for an event until the nodes rest: the mean of the nodes */
     double cpu_ns, busiest_cpu_ns; /* for an event until the nodes rest: of all, and of one */
     double peak_mib;               /* the most resident memory that any node has had */
 };
