@@ -464,4 +464,12 @@ void sha256_many(enum sha256_code code, const struct sha256_text *text, size_t n
 
 bool sha256_has(enum sha256_code code) { return codes >> code & 1; }
 
-enum sha256_code sha256_best(void) { return (enum sha256_code)(31 - __builtin_clz(codes)); }
+enum sha256_code sha256_best(void)
+{
+#if defined(__x86_64__)
+    /* Intel's SHA instructions are slower than eight lanes of AVX-512. */
+    if (sha256_has(SHA256_AVX512) && __builtin_cpu_is("intel"))
+        return SHA256_AVX512;
+#endif
+    return (enum sha256_code)(31 - __builtin_clz(codes));
+}

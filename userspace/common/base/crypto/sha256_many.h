@@ -8,7 +8,7 @@
 
 #include "base/hash.h"
 
-/* The later ones are preferred. The last stands for the SHA instructions of x86 or of arm64. */
+/* The later ones are usually faster. The last stands for the SHA instructions of x86 or arm64. */
 enum sha256_code { SHA256_PLAIN, SHA256_AVX2, SHA256_AVX512, SHA256_INSTRUCTIONS };
 
 /* Two pieces, as for sha256(), but neither is NULL. */
