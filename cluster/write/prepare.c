@@ -9,8 +9,8 @@
  *
  * Where the disk can, the file gets all its space at once, and zeros only for as much as the tail
  * has used, and some more. Under load, during a backlog, or while records are large, it gets only
- * the first few. An append behind the zeros is as safe, but slower. No zeros are ever in flight to
- * a file that takes records.
+ * one write of them. An append behind the zeros is as safe, but slower. No zeros are ever in flight
+ * to a file that takes records.
  *
  * A full disk must still take the entries that free it. So if the tail has ended and there is no
  * room for a whole segment, the next one begins as a sparse file, and gets its zeros piece by piece
@@ -164,10 +164,11 @@ static bool wants_zeros(const struct log *l)
 
     if (l->next_writing || !l->next_allocated)
         return !l->next_writing && l->prepare == PREPARE_FILLING;
-    if (has_backlog(l)) /* one write, without which write_header() does not work ahead */
-        return !l->tail.ended && l->next_offset == 0;
-    return !l->tail.ended &&
-           l->next_offset < MIN(all, (takes_bulk(l) ? 0 : due_bytes(&l->tail)) + ahead);
+    if (l->tail.ended)
+        return false;
+    if (has_backlog(l) || takes_bulk(l))
+        return l->next_offset == 0; /* without one write, write_header() does not work ahead */
+    return l->next_offset < MIN(all, due_bytes(&l->tail) + ahead);
 }
 
 static void fill(struct log *l)

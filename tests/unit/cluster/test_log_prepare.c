@@ -200,7 +200,7 @@ static void a_backlog_gets_few_zeros_and_later_records_all_again(void **state)
     assert_in_range(zeros_percent_of(1000, 200, 50 * NS_PER_US), 100, 150);
 }
 
-static void a_backlog_spares_the_first_segment_its_zeros(void **state)
+static void reopen_with_large_segments(void)
 {
     struct log_config config = fixture_config();
     char error[LOG_ERROR_BYTES];
@@ -209,6 +209,18 @@ static void a_backlog_spares_the_first_segment_its_zeros(void **state)
     config.segment_bytes = 8 * PREPARE_BYTES;
     assert_int_equal(log_open(&l, disk, &config, &fixture_origin, NULL, NULL, error), 0);
     watch.zeros = l->zeros;
+}
+
+static void a_large_segment_gets_no_more_zeros_under_load(void **state)
+{
+    reopen_with_large_segments();
+    (void)zeros_percent(400, 1);
+    assert_int_equal(zeros_percent(410, 1), 0); /* two segments, with 64 KiB each */
+}
+
+static void a_backlog_spares_the_first_segment_its_zeros(void **state)
+{
+    reopen_with_large_segments();
     log_expect_backlog(l, 1000);
     fill_segment();
     append(LOG_EVENTS, 100);
@@ -261,6 +273,8 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(many_small_records_keep_their_zeros, setup, teardown),
         cmocka_unit_test_setup_teardown(a_backlog_gets_few_zeros_and_later_records_all_again, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_large_segment_gets_no_more_zeros_under_load, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_backlog_spares_the_first_segment_its_zeros, setup,
                                         teardown),
