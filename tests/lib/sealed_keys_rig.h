@@ -204,7 +204,7 @@ static void expect_duplicates(unsigned from, unsigned to)
 }
 
 /* An event at the time of event i, with another key. */
-static struct entry late_event(unsigned i)
+[[maybe_unused]] static struct entry late_event(unsigned i)
 {
     struct entry e = event[i];
 

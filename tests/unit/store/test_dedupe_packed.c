@@ -295,8 +295,8 @@ static void packed_events_are_new_again_once_they_are_forgotten(void **state)
     expect_duplicates(BLOCK, EVENTS);
 }
 
-/* Changes a byte among the ids of the first stripe's last chunk. */
-static void damage_ids(void)
+/* Changes a byte of the first pack: where `place` says, given the pack and its first stripe. */
+static void damage(uint64_t (*place)(const struct pack *p, const struct stripe *s))
 {
     const int dir = open(log_dir, O_RDONLY | O_DIRECTORY);
     const struct sealed_segment s = listed(dir, 0);
@@ -311,8 +311,7 @@ static void damage_ids(void)
     assert_int_equal(sealed_pack_open(dir, &s, true, &p), 0);
     assert_int_equal(sealed_stripe_init(&from, &p, p.pack->stripe), 0);
     assert_int_equal(sealed_kept_open(&kept, &from), 0);
-    at = (off_t)(from.stripe->stored.offset +
-                 kept.stripe->chunk[kept.stripe->chunks - 1].heavy.offset);
+    at = (off_t)place(p.pack, kept.stripe);
     sealed_kept_fini(&kept);
     sealed_pack_close(&p);
     pack_name_format(&s.pack, name);
@@ -324,13 +323,36 @@ static void damage_ids(void)
     close(dir);
 }
 
-static void a_damaged_chunk_refuses_its_own_events_and_no_others(void **state)
+static uint64_t ids_of_last_chunk(const struct pack *p, const struct stripe *s)
+{
+    return p->stripe->stored.offset + s->chunk[s->chunks - 1].heavy.offset;
+}
+
+static uint64_t times_of_first_chunk(const struct pack *p, const struct stripe *s)
+{
+    return p->stripe->stored.offset + s->chunk[0].light.offset;
+}
+
+static uint64_t stripe_directory(const struct pack *p, const struct stripe *s)
+{
+    return p->stripe->stored.offset + p->stripe->extent.bytes - 1;
+}
+
+static uint64_t filter_section(const struct pack *p, const struct stripe *s)
+{
+    return pack_section_of(p, 1, "keys0")->extent.offset;
+}
+
+static void count_damage(void *arg, uint64_t index) { ++*(unsigned *)arg; }
+
+/* Sends the damaged segment's events again. The damage is read again only every few seconds, so far
+ * less often than an event meets it. */
+static void expect_refused(unsigned least, unsigned most)
 {
     const struct entry other = late_event(3);
-    unsigned refused = 0;
+    unsigned refused = 0, examined = 0;
 
-    start_and_pack();
-    damage_ids();
+    tiers_watch_damage(count_damage, &examined);
     for (const struct entry *e = event; e < event + SEGMENT; e += BLOCK) {
         assert_int_equal(decide(e, BLOCK), 0);
         for (unsigned i = 0; i < BLOCK; i++) {
@@ -338,9 +360,50 @@ static void a_damaged_chunk_refuses_its_own_events_and_no_others(void **state)
             refused += verdict[i] == DEDUPE_UNKNOWN;
         }
     }
-    assert_in_range(refused, 1, STRIPE_CHUNK_ROWS);
+    tiers_watch_damage(NULL, NULL);
+    assert_in_range(refused, least, most);
+    assert_in_range(examined, 1, 20);
     expect_duplicates(SEGMENT, EVENTS);
     assert_int_equal(decide(&other, 1), 1);
+}
+
+static void a_damaged_chunk_refuses_its_own_events_and_no_others(void **state)
+{
+    start_and_pack();
+    damage(ids_of_last_chunk);
+    expect_refused(100, STRIPE_CHUNK_ROWS);
+}
+
+/* The event that finds the damage may lie in a later chunk. */
+static void the_chunks_after_a_damaged_one_are_searched(void **state)
+{
+    start_and_pack();
+    damage(times_of_first_chunk);
+    expect_refused(100, STRIPE_CHUNK_ROWS + 20);
+}
+
+static void a_damaged_stripe_is_not_opened_for_each_event(void **state)
+{
+    start_and_pack();
+    damage(stripe_directory);
+    expect_refused(SEGMENT, SEGMENT);
+}
+
+static void a_damaged_filter_is_read_once_and_refuses_nothing(void **state)
+{
+    unsigned examined = 0;
+
+    start_and_pack();
+    damage(filter_section);
+    tiers_watch_damage(count_damage, &examined);
+    for (unsigned i = 0; i < SEGMENT; i += 20) {
+        const struct entry e = late_event(i);
+
+        assert_int_equal(decide(&e, 1), 1);
+    }
+    tiers_watch_damage(NULL, NULL);
+    assert_int_equal(examined, 1);
+    expect_duplicates(0, EVENTS);
 }
 
 static void a_missing_pack_makes_no_event_new(void **state)
@@ -377,6 +440,9 @@ int main(void)
         PACKED_TEST(the_last_segment_is_searched_as_far_as_it_is_asked),
         PACKED_TEST(packed_events_are_new_again_once_they_are_forgotten),
         PACKED_TEST(a_damaged_chunk_refuses_its_own_events_and_no_others),
+        PACKED_TEST(the_chunks_after_a_damaged_one_are_searched),
+        PACKED_TEST(a_damaged_stripe_is_not_opened_for_each_event),
+        PACKED_TEST(a_damaged_filter_is_read_once_and_refuses_nothing),
         PACKED_TEST(a_missing_pack_makes_no_event_new),
     };
 

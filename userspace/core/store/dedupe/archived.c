@@ -1,10 +1,6 @@
 /*
- * archived.c - keeps the times of the stubs and local segments in a binary tree, so that a search
- * for one time takes as long in a year as in a day, and searches their filters and keys. Each stub
- * has such a tree of its segments, which is kept only in the cache.
- *
- * The list may be out of date. Its indexes and times stay true, but a file may be gone or be of
- * another kind. Reading that file then gives -ENOENT, and the search begins again with a new list.
+ * archived.c - searches the filters and keys of the segments that cover a question's time. If a
+ * file has changed since they were listed, the search begins again with a new list.
  */
 #include "store/dedupe/archived.h"
 
@@ -18,37 +14,30 @@
 #include "cluster/log/block.h"
 #include "store/unpacked.h"
 #include "store/dedupe/fingerprints.h"
-#include "store/dedupe/search.h"
+#include "store/dedupe/joint.h"
 
-#define RELIST_NS (200 * NS_PER_MS) /* while a segment's times are not known */
-
-struct span {
-    struct sealed_segment segment;
-    struct times times; /* max_ns is UINT64_MAX until it could be read */
-    uint64_t events;
-    uint8_t digest[SHA256_BYTES];
-};
-
-struct spans {
-    size_t n;
-    struct times *tree; /* node 1 has all spans; 2n and 2n + 1 have the halves of node n */
-    struct span at[];   /* in the order of the log; the tree follows */
-};
+#define RELIST_NS   (200 * NS_PER_MS) /* while a segment's times are not known */
+#define COST_WIDE   4u /* a search that asks so many filters in vain makes the joint filter grow */
+#define DAMAGES_MAX 32u
+#define DAMAGE_NS   (5 * NS_PER_S) /* until a damaged part of a local pack is read again */
 
 struct archived {
-    int dir;
+    struct timeline timeline;
     bool waits;
     uint8_t hash_key[HASH_KEY_BYTES];
-    struct spans *spans; /* NULL until they are listed */
-    uint64_t listed_to, listed_ns;
-    uint64_t listed_from;
-    bool is_short; /* the log begins before that, because a failover has taken back a prune */
+    bool is_short; /* the log begins before the list, because a failover has taken back a prune */
     struct sealed_pack open; /* the last segment with a hit */
     uint64_t open_next;      /* from this record on, it may differ from the log */
     uint64_t found_at;       /* an event that is sent again is often followed by its neighbour */
     uint64_t searched_from;  /* the first record of the segment that was searched last */
     bool is_oldest_first;    /* the order in which the segments are searched */
     uint64_t unreadable;     /* the last record that this search had to leave out; 0: none */
+    struct joint joint;
+    bool skips_joined; /* the joint filter lacks this search's key */
+    unsigned cost;     /* of this search in the spans that are apart, as a number of filters */
+    uint64_t begun_ns; /* when that became more than 0 */
+    struct damage damage[DAMAGES_MAX]; /* the last one that was noted comes first */
+    unsigned damages;
     struct neighbours neighbours;
     struct sealed_kept stripe;
     struct unpacked *plain_keys;
@@ -71,8 +60,8 @@ int archived_open(struct archived **ret, const char *dir, const uint8_t hash_key
 
     if (a == NULL)
         return -ENOMEM;
-    a->dir = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (a->dir < 0) {
+    a->timeline.dir = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (a->timeline.dir < 0) {
         int e = -errno;
 
         free(a);
@@ -84,10 +73,20 @@ int archived_open(struct archived **ret, const char *dir, const uint8_t hash_key
     return 0;
 }
 
+void archived_allow(struct archived *a, uint64_t bytes_max)
+{
+    assert(!a->waits && a->joint.bytes == 0);
+    a->joint.bytes_max = bytes_max;
+}
+
+uint64_t archived_joint_bytes(const struct archived *a) { return a->joint.bytes; }
+
 void archived_rest(struct archived *a)
 {
     if (a == NULL)
         return;
+    joint_rest(&a->joint, &a->timeline);
+    a->damages = 0;
     neighbours_clear(&a->neighbours);
     sealed_kept_fini(&a->stripe);
     unpacked_put(a->plain_keys);
@@ -99,174 +98,20 @@ void archived_close(struct archived *a)
     if (a == NULL)
         return;
     archived_rest(a);
+    joint_clear(&a->joint, &a->timeline);
     sealed_pack_close(&a->open);
-    close(a->dir);
-    free(a->spans);
+    close(a->timeline.dir);
+    free(a->timeline.spans);
     free(a);
 }
 
 uint64_t archived_latest_ns(const struct archived *a)
 {
-    return a->listed_to == 0 || a->is_short ? UINT64_MAX
-           : a->spans->n > 0                ? a->spans->tree[1].max_ns
-                                            : 0;
-}
+    const struct timeline *t = &a->timeline;
 
-/* --- the segments ----------------------------------------------------------------------------- */
-
-static size_t spans_bytes(size_t n)
-{
-    return sizeof(struct spans) + n * sizeof(struct span) + (2 * n + 2) * sizeof(struct times);
-}
-
-/* With room for n, and none yet. */
-static struct spans *spans_new(size_t n)
-{
-    struct spans *s = malloc(spans_bytes(n));
-
-    if (s != NULL)
-        *s = (struct spans){ .tree = (struct times *)(s->at + n) };
-    return s;
-}
-
-static struct times fill_tree(struct spans *s, size_t node, size_t from, size_t to)
-{
-    struct times left, right;
-
-    if (to - from == 1)
-        return s->at[from].times;
-    left = fill_tree(s, 2 * node, from, (from + to) / 2);
-    right = fill_tree(s, 2 * node + 1, (from + to) / 2, to);
-    s->tree[node] =
-        (struct times){ MIN(left.min_ns, right.min_ns), MAX(left.max_ns, right.max_ns) };
-    return s->tree[node];
-}
-
-static void spans_end(struct spans *s)
-{
-    if (s->n > 0)
-        s->tree[1] = fill_tree(s, 1, 0, s->n);
-}
-
-static void take_range(struct span *s, const struct pack_range *range)
-{
-    s->times = (struct times){ range->event_ns_min, range->event_ns_max };
-    s->events = range->events;
-    memcpy(s->digest, range->after, SHA256_BYTES);
-}
-
-/* Entry i of the list, or its tail. A local segment ends with the last record that was asked for,
- * because a truncation may replace the later ones. */
-static struct sealed_segment listed_segment(const struct archived *a,
-                                            const struct sealed_list *list, size_t i)
-{
-    struct sealed_segment s = i < list->n ? list->at[i] : list->tail;
-
-    if (i == list->n || (s.tier <= SEALED_PACKED && s.next - 1 > a->listed_to)) {
-        s.next = a->listed_to + 1;
-        s.next_epoch = 0;
-    }
-    return s;
-}
-
-static bool is_same(const struct sealed_segment *a, const struct sealed_segment *b)
-{
-    return a->first == b->first && a->next == b->next && a->epoch == b->epoch &&
-           (a->tier == SEALED_PLAIN) == (b->tier == SEALED_PLAIN);
-}
-
-static void read_span(struct span *span, int dir)
-{
-    const struct sealed_segment *s = &span->segment;
-    struct pack_range range;
-
-    if (s->tier == SEALED_PLAIN ? plain_keys_read(dir, s, &range) == 0
-                                : sealed_range(dir, s, &range) == 0 && range.last + 1 >= s->next)
-        take_range(span, &range);
-}
-
-/* Committed records never change, so the times that are known stay. */
-static void read_spans(struct spans *to, const struct archived *a, const struct sealed_list *list)
-{
-    const struct span *old = a->spans != NULL ? a->spans->at : NULL;
-    size_t left = a->spans != NULL ? a->spans->n : 0;
-
-    for (; to->n <= list->n; to->n++) {
-        const struct sealed_segment s = listed_segment(a, list, to->n);
-        struct span *span = &to->at[to->n];
-
-        if (s.first > a->listed_to)
-            break;
-        for (; left > 0 && old->segment.first < s.first; left--)
-            old++;
-        *span = (struct span){ .times = { 0, UINT64_MAX } };
-        if (left > 0 && is_same(&old->segment, &s))
-            *span = *old;
-        span->segment = s;
-        if (span->times.max_ns == UINT64_MAX)
-            read_span(span, a->dir);
-    }
-    spans_end(to);
-}
-
-static int list_segments(struct archived *a, uint64_t last)
-{
-    struct sealed_list list;
-    struct spans *spans;
-    int e = sealed_list_read_brief(&list, a->dir);
-
-    if (e < 0)
-        return e;
-    spans = spans_new(list.n + 1);
-    if (spans == NULL || list.tail.first == 0) {
-        e = list.tail.first == 0 ? -EAGAIN : -ENOMEM;
-        free(spans);
-    } else {
-        a->listed_to = MAX(last, a->listed_to);
-        a->listed_from = list.n > 0 ? list.at[0].first : list.tail.first;
-        read_spans(spans, a, &list);
-        free(a->spans);
-        a->spans = spans;
-        a->listed_ns = clock_monotonic_ns();
-    }
-    sealed_list_fini(&list);
-    return e;
-}
-
-/* (*ret)->data are the spans of a stub's segments. Its successor may divide them differently, so
- * the key has its id. */
-static int open_stub(struct unpacked **ret, int dir, const struct span *stub)
-{
-    const struct sealed_segment *all = &stub->segment;
-    const struct unpacked_key key =
-        unpacked_key(all->first, stub->digest, UNPACKED_SPANS, (uint32_t)all->pack.id);
-    struct spans *spans;
-    struct sealed_pack p;
-    size_t bytes;
-    int e;
-
-    if ((*ret = unpacked_get(key)) != NULL)
-        return 0;
-    e = sealed_pack_open(dir, all, false, &p);
-    if (e < 0)
-        return e;
-    if (p.pack->range.last + 1 < all->next) {
-        sealed_pack_close(&p);
-        return -ENOENT;
-    }
-    bytes = spans_bytes(p.pack->segments);
-    spans = spans_new(p.pack->segments);
-    for (const struct pack_segment *at = p.segment;
-         spans != NULL && at <= pack_segment_of(p.pack, all->next - 1); at++) {
-        spans->at[spans->n].segment = sealed_segment_in(all, at);
-        take_range(&spans->at[spans->n++], &at->range);
-    }
-    sealed_pack_close(&p);
-    if (spans == NULL)
-        return -ENOMEM;
-    spans_end(spans);
-    *ret = unpacked_add(key, spans, bytes, free);
-    return *ret != NULL ? 0 : -ENOMEM;
+    if (t->listed_to == 0 || a->is_short)
+        return UINT64_MAX;
+    return t->spans->n > 0 ? t->spans->tree[1].all.max_ns : 0;
 }
 
 /* --- frames ----------------------------------------------------------------------------------- */
@@ -355,6 +200,37 @@ static bool is_damage(int e)
     return e == -EILSEQ || e == -EIO || (e == -EREMOTEIO && tiers_error_is_of_pack());
 }
 
+static struct damage *damage_of(struct archived *a, uint64_t first)
+{
+    for (struct damage *d = a->damage; d < a->damage + a->damages; d++)
+        if (d->first == first && clock_monotonic_ns() < d->noted_ns + DAMAGE_NS)
+            return d;
+    return NULL;
+}
+
+/* Searches the stripe g, or else the frame f. Damage in a local pack is remembered, so that it is
+ * not read again for each event. The downloads have their own memory for that. */
+static int find_in_part(struct archived *a, const struct pack_stripe *g, const struct pack_frame *f,
+                        const struct dedupe_question *q, struct entry *ret)
+{
+    struct damage fresh = { .first = g != NULL ? g->range.first : f->range.first };
+    struct damage *const d = damage_of(a, fresh.first) ?: &fresh;
+    int e;
+
+    if (d->is_whole)
+        return -EILSEQ;
+    e = g != NULL ? stripe_keys_find(&a->stripe, &a->open, g, q, neighbours_of(a), d, ret)
+                  : find_in_frame(a, f, q, ret);
+    if (d == &fresh && !a->waits && is_damage(e) && !sealed_pack_is_cold(&a->open)) {
+        fresh.is_whole |= g == NULL;
+        fresh.noted_ns = clock_monotonic_ns();
+        a->damages = MIN(a->damages + 1, DAMAGES_MAX);
+        memmove(a->damage + 1, a->damage, (a->damages - 1) * sizeof fresh);
+        a->damage[0] = fresh;
+    }
+    return e;
+}
+
 /* Searches the open segment, from the frame of the last hit on. A stripe in the bucket is read by
  * frames, too, since its columns would take several downloads, one after the other. */
 static int find_in_pack(struct archived *a, const struct dedupe_question *q, struct entry *ret)
@@ -377,10 +253,10 @@ static int find_in_pack(struct archived *a, const struct dedupe_question *q, str
         g = sealed_pack_is_cold(p) ? NULL : pack_stripe_of(p->pack, f->range.first);
         if (g != NULL && g == searched)
             continue;
-        e = g != NULL ? stripe_keys_find(&a->stripe, p, g, q, neighbours_of(a), ret) : -ENODATA;
+        e = g != NULL ? find_in_part(a, g, f, q, ret) : -ENODATA;
         searched = e != -ENODATA ? g : NULL;
         if (e == -ENODATA)
-            e = find_in_frame(a, f, q, ret);
+            e = find_in_part(a, NULL, f, q, ret);
         if (!a->waits && is_damage(e))
             e = leave_out(a, q, searched != NULL ? searched->range.last : f->range.last);
     }
@@ -395,7 +271,7 @@ static int open_pack(struct archived *a, const struct sealed_segment *s)
     if (p->disk == NULL || p->segment->range.first != s->first || a->open_next < s->next) {
         sealed_pack_close(&a->open);
         a->open_next = s->next;
-        e = sealed_pack_open(a->dir, s, a->waits, &a->open);
+        e = sealed_pack_open(a->timeline.dir, s, a->waits, &a->open);
     }
     if (e == -ENODATA || (e == 0 && (p->segment->range.last + 1 < s->next ||
                                      (s->tier == SEALED_PACKED && sealed_pack_is_cold(p))))) {
@@ -403,6 +279,16 @@ static int open_pack(struct archived *a, const struct sealed_segment *s)
         return -ENOENT;
     }
     return e;
+}
+
+static void add_cost(struct archived *a, unsigned filters)
+{
+    /* A key that the joint filter may have is searched everywhere, however much is joined. */
+    if (a->waits || (a->joint.bytes > 0 && !a->skips_joined))
+        return;
+    if (a->cost == 0)
+        a->begun_ns = clock_monotonic_ns();
+    a->cost += filters;
 }
 
 /* The segment may go on after its span, with records that a failover has cut from the log. */
@@ -415,20 +301,24 @@ static int find_in_segment(struct archived *a, const struct span *s,
 
     within.last = MIN(asked->last, s->segment.next - 1);
     if (s->segment.tier == SEALED_PLAIN)
-        return plain_keys_find(&a->plain_keys, a->dir, &s->segment, s->digest, a->hash_key, q,
-                               neighbours_of(a), ret);
+        return plain_keys_find(&a->plain_keys, a->timeline.dir, &s->segment, s->digest, a->hash_key,
+                               q, neighbours_of(a), ret);
     if (s->segment.tier == SEALED_COLD && tiers_hole_at(s->segment.first) != NULL) {
-        if (a->waits && (s->events == 0 ||
-                         fingerprints_may_have(a->dir, &s->segment, s->events, s->digest, q->key)))
+        if (a->waits && (s->events == 0 || fingerprints_may_have(a->timeline.dir, &s->segment,
+                                                                 s->events, s->digest, q->key)))
             suspect = tiers_hole_at(s->segment.first);
         return 0;
     }
     if (!a->waits && s->segment.tier == SEALED_AWAY && tiers_is_lost(s->segment.first))
         return leave_out(a, q, q->last);
-    if (s->events > 0 && !fingerprints_may_have(a->dir, &s->segment, s->events, s->digest, q->key))
+    add_cost(a, 1);
+    if (s->events > 0 &&
+        !fingerprints_may_have(a->timeline.dir, &s->segment, s->events, s->digest, q->key))
         return 0;
     if ((e = open_pack(a, &s->segment)) < 0)
         return e;
+    if (!sealed_pack_is_cold(&a->open)) /* its filter may be missing or damaged */
+        add_cost(a, COST_WIDE);
     e = find_in_pack(a, q, ret);
     if (e == 1)
         a->found_at = entry_index(ret);
@@ -442,11 +332,14 @@ static int find_in_tree(struct archived *a, const struct spans *s, size_t node, 
                         size_t to, const struct dedupe_question *q, struct entry *ret)
 {
     struct unpacked *stub;
+    struct node times;
     int e;
 
-    if (from == to ||
-        !question_overlaps(q, s->at[from].segment.first, s->at[to - 1].segment.next - 1,
-                           to - from == 1 ? s->at[from].times : s->tree[node]))
+    if (from == to)
+        return 0;
+    times = to - from == 1 ? span_node(&s->at[from]) : s->tree[node];
+    if (!question_overlaps(q, s->at[from].segment.first, s->at[to - 1].segment.next - 1,
+                           a->skips_joined ? times.apart : times.all))
         return 0;
     if (to - from > 1) {
         const size_t bound[] = { from, (from + to) / 2, to };
@@ -459,7 +352,7 @@ static int find_in_tree(struct archived *a, const struct spans *s, size_t node, 
         a->searched_from = s->at[from].segment.first;
         return find_in_segment(a, &s->at[from], q, ret);
     }
-    e = open_stub(&stub, a->dir, &s->at[from]);
+    e = timeline_open_stub(&stub, a->timeline.dir, &s->at[from]);
     if (e < 0)
         return e;
     s = stub->data;
@@ -470,11 +363,12 @@ static int find_in_tree(struct archived *a, const struct spans *s, size_t node, 
 
 static int find(struct archived *a, bool lists, const struct dedupe_question *q, struct entry *ret)
 {
-    int e = lists ? list_segments(a, q->last) : 0;
+    int e = lists ? timeline_list(&a->timeline, q->last) : 0;
 
-    a->unreadable = 0;
-    if (e == 0 && a->spans != NULL)
-        e = find_in_tree(a, a->spans, 1, 0, a->spans->n, q, ret);
+    a->unreadable = a->cost = 0;
+    a->skips_joined = joint_lacks(&a->joint, q->key);
+    if (e == 0 && a->timeline.spans != NULL)
+        e = find_in_tree(a, a->timeline.spans, 1, 0, a->timeline.spans->n, q, ret);
     if (e != 0 || a->unreadable == 0)
         return e;
     assert(a->unreadable >= q->first && a->unreadable <= q->last);
@@ -484,8 +378,9 @@ static int find(struct archived *a, bool lists, const struct dedupe_question *q,
 
 int archived_find(struct archived *a, const struct dedupe_question *q, struct entry *ret)
 {
-    const bool lists = q->last > a->listed_to || (archived_latest_ns(a) == UINT64_MAX &&
-                                                  clock_monotonic_ns() >= a->listed_ns + RELIST_NS);
+    const bool lists = q->last > a->timeline.listed_to ||
+                       (archived_latest_ns(a) == UINT64_MAX &&
+                        clock_monotonic_ns() >= a->timeline.listed_ns + RELIST_NS);
     const struct entry *known = neighbours_find(&a->neighbours, q);
     int e;
 
@@ -494,9 +389,13 @@ int archived_find(struct archived *a, const struct dedupe_question *q, struct en
         return 1;
     }
     e = find(a, lists, q, ret);
-    if (e == -ENOENT) /* a file was removed, or replaced by one of another kind or division */
+    if (e == -ENOENT) { /* a file was removed, or replaced by one of another kind or division */
+        a->damages = 0;
         e = find(a, true, q, ret);
-    a->is_short = q->begins != 0 && q->begins < a->listed_from;
+    }
+    if (e != 1 && a->joint.bytes_max > 0 && a->cost >= (a->joint.bytes > 0 ? 1 : COST_WIDE))
+        joint_extend(&a->joint, &a->timeline, q, clock_monotonic_ns() - a->begun_ns);
+    a->is_short = q->begins != 0 && q->begins < a->timeline.listed_from;
     return e == -ENOENT || (e == 0 && a->is_short) ? -EAGAIN : e;
 }
 

@@ -4,13 +4,14 @@
  *
  * It asks the filters (fingerprints.h) of the segments that have events of that time. After a hit,
  * it reads the keys of the segment's events of that time, so the answer is exact. They come from
- * the columns of a local stripe (search.h), and otherwise from frames.
+ * the columns of a local stripe (search.h), and otherwise from frames. If many segments cover the
+ * time, one joint filter (joint.h) answers for them.
  *
  * A question reaches only committed records. Their files may change at any time, but the owner
  * opens a new search if a failover cuts such records.
  *
  * Thread:  one owner, which may wait for the disk.
- * Memory:  170 bytes for each stub and each local segment, search.h, and store/unpacked.h.
+ * Memory:  timeline.h, joint.h, search.h, store/unpacked.h, and 50 KB for known damage.
  * Errors:  none is final, and none means that the event is absent. -EREMOTEIO and -ENOKEY have
  *          their sentence in tiers_error().
  */
@@ -26,6 +27,10 @@ struct tiers_hole;
  * returns -EINPROGRESS. */
 int archived_open(struct archived **ret, const char *dir, const uint8_t hash_key[HASH_KEY_BYTES],
                   bool waits);
+/* Lets a search without `waits` make a joint filter of up to so many bytes, in whole pages. */
+void archived_allow(struct archived *a, uint64_t bytes_max);
+/* Its size now. The call that has made it larger has not touched it yet. */
+uint64_t archived_joint_bytes(const struct archived *a);
 /* Frees what only speeds up the next questions. Safe on NULL. */
 void archived_rest(struct archived *a);
 void archived_close(struct archived *a); /* safe on NULL */

@@ -241,6 +241,10 @@ enum { DEDUPE_ANSWERED = 2, DEDUPE_WAITS = 3 };
 #define DEDUPE_WAIT_MS    2u    /* until the archive is asked again */
 #define DEDUPE_ARCHIVE_MS 1000u /* until a call that waits for it is refused */
 int dedupe_look_up(struct dedupe *d);
+/* find_archived may use a part of the memory of the filters: up to dedupe_lendable() bytes. It says
+ * how much it has before it touches that memory, and the oldest filters make room. */
+uint64_t dedupe_lendable(const struct dedupe *d);
+void dedupe_lend(struct dedupe *d, uint64_t bytes);
 /* Tells a better dedupe_config.latest_ns, for the entries before the oldest run. */
 void dedupe_archive_ends(struct dedupe *d, uint64_t ns);
 

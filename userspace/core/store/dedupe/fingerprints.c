@@ -169,6 +169,7 @@ static bool is_good(struct shape s, const uint64_t *data, size_t bytes)
     return ones == data[0];
 }
 
+/* A damaged section becomes an item without data, so that it is not read for each event. */
 static struct unpacked *open_section(int dir, const struct sealed_segment *segment, struct shape s,
                                      struct unpacked_key key)
 {
@@ -177,18 +178,19 @@ static struct unpacked *open_section(int dir, const struct sealed_segment *segme
     struct pack_range range;
     size_t bytes;
     void *data;
+    int e;
 
     if (c != NULL)
         return c;
     if (sealed_range(dir, segment, &range) == 0 &&
         memcmp(range.after, key.digest, SHA256_BYTES) != 0)
         return NULL; /* the pack was replaced by one whose segments end elsewhere */
-    if (sealed_section(dir, segment, name_of(name, key.number), &data, &bytes) < 0)
-        return NULL;
-    if (is_good(s, data, bytes))
+    e = sealed_section(dir, segment, name_of(name, key.number), &data, &bytes);
+    if (e == 0 && is_good(s, data, bytes))
         return unpacked_add(key, data, bytes, free);
-    free(data);
-    return NULL;
+    if (e == 0)
+        free(data);
+    return e == 0 || e == -EILSEQ || e == -EIO ? unpacked_add(key, NULL, 0, free) : NULL;
 }
 
 static bool bucket_has(struct shape s, const uint64_t *data, uint32_t bucket, uint16_t wanted)
@@ -216,7 +218,8 @@ bool fingerprints_may_have(int dir, const struct sealed_segment *segment, uint64
     struct unpacked *c = open_section(
         dir, segment, s,
         unpacked_key(segment->first, digest, UNPACKED_FILTER, (uint32_t)(bucket / s.buckets)));
-    bool may = c == NULL || bucket_has(s, c->data, bucket % s.buckets, (uint16_t)key.hi);
+    bool may = c == NULL || c->data == NULL ||
+               bucket_has(s, c->data, bucket % s.buckets, (uint16_t)key.hi);
 
     unpacked_put(c);
     return may;

@@ -188,6 +188,7 @@ struct dedupe {
     _Atomic uint64_t unseen_ns;                            /* no event up to `unseen` is later */
     uint64_t impatient_ns; /* until then, nothing waits for the archive: it was too slow */
     uint64_t filtered;     /* the generation of the set for which the filters are complete */
+    uint64_t lent;         /* of run_bytes: dedupe_lend() */
     bool cold;             /* reads take long: the disk is asked for many at a time */
     unsigned active_n, active_at;
     struct lookup *active[LOOKUPS]; /* taken from the ring */

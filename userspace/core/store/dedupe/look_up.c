@@ -354,7 +354,7 @@ static int filters_do_work(struct dedupe *d)
 {
     struct run_set *s = runs_hold(d);
     struct run *missing = NULL;
-    uint64_t bytes = s->count * sizeof(struct run) + SPARE_BYTES;
+    uint64_t bytes = s->count * sizeof(struct run) + SPARE_BYTES + d->lent;
     int r = 0;
 
     for (uint32_t i = s->count; i-- > 0 && s->generation != d->filtered;) {
@@ -373,6 +373,18 @@ static int filters_do_work(struct dedupe *d)
         d->filtered = s->generation;
     runs_let_go(d, s);
     return r;
+}
+
+uint64_t dedupe_lendable(const struct dedupe *d) { return table_map_bytes(d->run_bytes_max / 2); }
+
+void dedupe_lend(struct dedupe *d, uint64_t bytes)
+{
+    if (bytes == d->lent)
+        return;
+    atomic_fetch_add_explicit(&d->run_bytes, bytes - d->lent, memory_order_relaxed);
+    d->lent = bytes;
+    d->filtered = 0;
+    (void)filters_do_work(d); /* an error is final, so the next call returns it */
 }
 
 /* --- C ------------------------------------------------------------------------------------------

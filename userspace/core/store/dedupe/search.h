@@ -18,6 +18,7 @@
 struct times {
     uint64_t min_ns, max_ns;
 };
+#define TIMES_NONE ((struct times){ UINT64_MAX, 0 })
 
 /* May the event be among those of the records first..last, which have these times? */
 static inline bool question_overlaps(const struct dedupe_question *q, uint64_t first, uint64_t last,
@@ -69,11 +70,23 @@ void neighbours_clear(struct neighbours *n);
 /* --- a stripe ---
  * Memory: the directory and the loaded columns of the last stripe, in `kept`. */
 
-/* Returns 1 and the event, whose chunk it adds to n, 0, or a negative errno. -ENODATA: the stripe
- * has a block that is stored whole, so its frames have to be read. */
+/* The parts of a stripe or frame that could not be read. */
+struct damage {
+    uint64_t first; /* its first record */
+    uint64_t noted_ns;
+    bool is_whole;                      /* nothing of it can be read */
+    uint64_t fields[STRIPE_CHUNKS_MAX]; /* those of each chunk whose load has failed; 0: none */
+};
+
+/* Returns 1 and the event, whose chunk it adds to n, 0, or a negative errno. It adds new damage to
+ * d, and does not read what d has. -ENODATA: the stripe has a block that is stored whole, so its
+ * frames have to be read. */
 int stripe_keys_find(struct sealed_kept *kept, const struct sealed_pack *p,
                      const struct pack_stripe *g, const struct dedupe_question *q,
-                     struct neighbours *n, struct entry *ret);
+                     struct neighbours *n, struct damage *d, struct entry *ret);
+/* Gives every key to each(), in any order. Returns 0, or one of those errors. */
+int stripe_keys_each(const struct sealed_pack *p, const struct pack_stripe *g,
+                     void (*each)(void *arg, struct key128 key), void *arg);
 
 /* --- a plain segment ---
  * Both functions take its records up to s->next - 1, which are committed. If s->next_epoch is 0,

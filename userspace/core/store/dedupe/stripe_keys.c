@@ -20,10 +20,31 @@ struct search {
     const struct byte_source *from;
     const uint8_t *hash_key;
     const struct dedupe_question *question;
+    struct neighbours *neighbours;
+    struct damage *damage;
+    void (*each)(void *arg, struct key128 key); /* if set, it gets the keys, and none is found */
+    void *arg;
     unsigned source, id; /* their columns */
     bool repeats_names;  /* an event has two sources or ids, which are in other columns */
-    uint8_t event[STRIPE_EVENT_BYTES];
+    uint8_t *event;      /* STRIPE_EVENT_BYTES */
 };
+
+static bool is_damage(int e) { return e == -EILSEQ || e == -EIO; }
+
+/* -EALREADY: these fields, or fewer, could not be loaded before. The reader is still usable. */
+static int load(struct search *s, uint32_t chunk, uint64_t fields)
+{
+    uint64_t *const failed = &s->damage->fields[chunk];
+    int e;
+
+    fields |= STRIPE_WITH_TIMES;
+    if (*failed != 0 && (fields & *failed) == *failed)
+        return -EALREADY;
+    e = stripe_load(s->reader, s->from, chunk, fields);
+    if (is_damage(e))
+        *failed = fields;
+    return e;
+}
 
 /* Restores a row, whose fields are all loaded, and sets the key and the time. Returns the length of
  * s->event, or -EILSEQ. */
@@ -55,7 +76,7 @@ static int chunk_has_key(struct search *s, uint32_t chunk)
     const uint64_t min_ns = s->question->min_ns, span_ns = s->question->max_ns - min_ns;
     const struct stripe_vector *v;
     uint32_t loaded = 0;
-    int e = stripe_load(s->reader, s->from, chunk, 0);
+    int e = load(s, chunk, 0);
 
     if (e < 0)
         return e;
@@ -69,7 +90,7 @@ static int chunk_has_key(struct search *s, uint32_t chunk)
         fields = s->repeats_names || stripe_value(&v[STRIPE_LAYOUT], row) == STRIPE_KEPT_WHOLE
                      ? EVENT_ALL_FIELDS
                      : NAME_FIELDS;
-        if ((fields & ~loaded) != 0 && (e = stripe_load(s->reader, s->from, chunk, fields)) < 0)
+        if ((fields & ~loaded) != 0 && (e = load(s, chunk, fields)) < 0)
             return e;
         loaded |= fields;
         /* The symbol is no part of the key, so any one will do. */
@@ -77,19 +98,21 @@ static int chunk_has_key(struct search *s, uint32_t chunk)
                                   : restore(s, chunk, row, c->run[0].symbol, &d);
         if (e < 0)
             return e;
-        if (key_equal(&d.key, &s->question->key))
+        if (s->each != NULL)
+            s->each(s->arg, d.key);
+        else if (key_equal(&d.key, &s->question->key))
             return 1;
     }
     return 0;
 }
 
-/* Adds all events of the chunk to n. Returns 1 and the one that answers the question, 0 if it lies
+/* Adds all events of the chunk to the neighbours. Returns 1 and the one that answers the question, 0 if it lies
  * in another record than those asked for, or a negative errno. */
-static int read_chunk(struct search *s, uint32_t chunk, struct neighbours *n, struct entry *ret)
+static int read_chunk(struct search *s, uint32_t chunk, struct entry *ret)
 {
     const struct stripe_chunk *c = &s->stripe->chunk[chunk];
     const struct stripe_run *run = c->run;
-    int e = stripe_load(s->reader, s->from, chunk, EVENT_ALL_FIELDS | STRIPE_WITH_PLACES);
+    int e = load(s, chunk, EVENT_ALL_FIELDS | STRIPE_WITH_PLACES);
 
     for (uint32_t row = 0; e >= 0 && row < c->rows; row++) {
         const uint32_t place =
@@ -107,7 +130,7 @@ static int read_chunk(struct search *s, uint32_t chunk, struct neighbours *n, st
                             entry_place(s->stripe->first + (uint64_t)(r - s->stripe->record),
                                         (uint16_t)(place - r->first_place)),
                             hash_content(s->hash_key, s->event, (size_t)bytes), d.timestamp_ns };
-        neighbours_add(n, s->question, &x);
+        neighbours_add(s->neighbours, s->question, &x);
         if (e == 0 && question_matches(s->question, &x)) {
             *ret = x;
             e = 1;
@@ -135,38 +158,77 @@ static void find_columns(struct search *s)
                        stripe_find_column(s->stripe, 0, id, STRIPE_REPEATED) != STRIPE_ABSENT;
 }
 
-int stripe_keys_find(struct sealed_kept *kept, const struct sealed_pack *p,
-                     const struct pack_stripe *g, const struct dedupe_question *q,
-                     struct neighbours *n, struct entry *ret)
+/* Goes on after a chunk that is known to be damaged, since a later one may have the event. */
+static int search_chunks(struct search *s, const struct pack_stripe *g, struct entry *ret)
 {
+    int absent = 0;
+
+    find_columns(s);
+    for (uint32_t chunk = 0; chunk < s->stripe->chunks; chunk++) {
+        const struct stripe_chunk *c = &s->stripe->chunk[chunk];
+        int e = 0;
+
+        if (question_overlaps(s->question, g->range.first, g->range.last,
+                              (struct times){ c->time_min, c->time_max }))
+            e = chunk_has_key(s, chunk);
+        if (e == 1)
+            e = read_chunk(s, chunk, ret);
+        if (e == -EALREADY)
+            absent = e;
+        else if (e != 0)
+            return e;
+    }
+    return absent;
+}
+
+static int search(struct search *s, struct sealed_kept *kept, const struct sealed_pack *p,
+                  const struct pack_stripe *g, struct entry *ret)
+{
+    uint8_t event[STRIPE_EVENT_BYTES];
     struct sealed_stripe from;
-    struct search s;
     int e = sealed_stripe_init(&from, p, g);
 
-    assert(!sealed_pack_is_cold(p) && q->min_ns <= q->max_ns);
+    assert(!sealed_pack_is_cold(p) && s->question->min_ns <= s->question->max_ns);
     if (e < 0)
         return e;
     e = sealed_kept_open(kept, &from);
     if (e == 0 && has_whole_block(kept->stripe))
         return -ENODATA;
-    s.stripe = kept->stripe;
-    s.reader = kept->reader;
-    s.from = &from.source;
-    s.hash_key = p->pack->hash_key;
-    s.question = q;
-    if (e == 0)
-        find_columns(&s);
-    for (uint32_t chunk = 0; e == 0 && chunk < s.stripe->chunks; chunk++) {
-        const struct stripe_chunk *c = &s.stripe->chunk[chunk];
-
-        if (question_overlaps(q, g->range.first, g->range.last,
-                              (struct times){ c->time_min, c->time_max }))
-            e = chunk_has_key(&s, chunk);
-        if (e == 1)
-            e = read_chunk(&s, chunk, n, ret);
-    }
-    if (e >= 0)
-        return e;
+    s->damage->is_whole = is_damage(e);
+    s->stripe = kept->stripe;
+    s->reader = kept->reader;
+    s->from = &from.source;
+    s->hash_key = p->pack->hash_key;
+    s->event = event;
+    e = e ?: search_chunks(s, g, ret);
+    s->from = NULL;
+    s->event = NULL;
+    if (e >= 0 || e == -EALREADY)
+        return e >= 0 ? e : -EILSEQ;
     sealed_kept_fini(kept);
     return sealed_stripe_failed(&from, e);
+}
+
+int stripe_keys_find(struct sealed_kept *kept, const struct sealed_pack *p,
+                     const struct pack_stripe *g, const struct dedupe_question *q,
+                     struct neighbours *n, struct damage *d, struct entry *ret)
+{
+    struct search s = { .question = q, .neighbours = n, .damage = d };
+
+    return search(&s, kept, p, g, ret);
+}
+
+int stripe_keys_each(const struct sealed_pack *p, const struct pack_stripe *g,
+                     void (*each)(void *arg, struct key128 key), void *arg)
+{
+    const struct dedupe_question all = { .max_ns = UINT64_MAX, .last = UINT64_MAX };
+    struct damage damage = { 0 };
+    struct search s = { .question = &all, .damage = &damage, .each = each, .arg = arg };
+    struct sealed_kept kept = { 0 };
+    struct entry none;
+    const int e = search(&s, &kept, p, g, &none);
+
+    assert(e <= 0);
+    sealed_kept_fini(&kept);
+    return e;
 }

@@ -169,6 +169,15 @@ static bool has_archive(const struct store *s)
     return s->config.log_dir != NULL || s->config.find_archived != NULL;
 }
 
+static int open_archived(struct store *s)
+{
+    const int e = archived_open(&s->archived, s->config.log_dir, s->hash_key, false);
+
+    if (e == 0)
+        archived_allow(s->archived, dedupe_lendable(s->dedupe));
+    return e;
+}
+
 /* Called by the look-up thread. */
 static int find_archived(void *arg, const struct dedupe_question *q, struct entry *ret)
 {
@@ -178,10 +187,10 @@ static int find_archived(void *arg, const struct dedupe_question *q, struct entr
 
     if (s->config.find_archived != NULL)
         return s->config.find_archived(s->config.arg, q, ret);
-    e = s->archived == NULL ? archived_open(&s->archived, s->config.log_dir, s->hash_key, false)
-                            : 0;
+    e = s->archived == NULL ? open_archived(s) : 0;
     if (e == 0) {
         e = archived_find(s->archived, q, ret);
+        dedupe_lend(s->dedupe, archived_joint_bytes(s->archived));
         dedupe_archive_ends(s->dedupe, archived_latest_ns(s->archived));
     }
     if (e == -ENOMEDIUM && entry_index(ret) > s->base_index && s->config.damaged != NULL)

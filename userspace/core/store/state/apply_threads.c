@@ -160,6 +160,8 @@ static void free_caches(struct store *s)
 {
     pthread_rwlock_rdlock(&s->lock);
     archived_rest(s->archived);
+    if (s->archived != NULL)
+        dedupe_lend(s->dedupe, archived_joint_bytes(s->archived));
     pthread_rwlock_unlock(&s->lock);
 }
 
