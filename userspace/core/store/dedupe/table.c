@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 
 #define HUGE_BYTES (2u << 20)
 #define PAGE_BYTES 4096u
@@ -120,16 +121,26 @@ static void entry_write(struct entry *to, const struct entry *e)
     place_set(to, e->place);
 }
 
-/* The rank of a new entry: the number of held entries that have no later timestamp. Most events are
- * later than newest_ns, so the others are seldom compared. */
+static const struct entry *ranked(const struct bucket *b, unsigned rank)
+{
+    return &b->entry[order_at(b->order, rank)];
+}
+
+/* The rank of a new entry: the number of held entries that have no later timestamp. Live events are
+ * later than newest_ns, and an event of a backfill follows the one before it. */
 static unsigned rank_for(const struct bucket *b, uint64_t timestamp_ns)
 {
-    unsigned rank = b->held;
+    unsigned rank;
 
-    if (rank == 0 || timestamp_ns >= b->newest_ns)
-        return rank;
-    while (--rank > 0 && b->entry[order_at(b->order, rank - 1)].timestamp_ns > timestamp_ns) {
-    }
+    if (timestamp_ns <= b->dropped_ns)
+        return b->late;
+    if (timestamp_ns >= b->newest_ns)
+        return b->held;
+    rank = MIN(b->hint, b->held - 1u);
+    while (rank > b->late && ranked(b, rank - 1)->timestamp_ns > timestamp_ns)
+        rank--;
+    while (ranked(b, rank)->timestamp_ns <= timestamp_ns)
+        rank++;
     return rank;
 }
 
@@ -141,6 +152,10 @@ static void bucket_add(struct bucket *b, const struct entry *e)
     b->order = order_put(order_take(b->order, b->held), rank, slot);
     if (rank == b->held)
         b->newest_ns = e->timestamp_ns;
+    if (e->timestamp_ns <= b->dropped_ns)
+        b->late++;
+    else
+        b->hint = (uint8_t)rank;
     b->held++;
     b->tag[slot] = tag_of(&e->key);
     entry_write(&b->entry[slot], e);
@@ -153,6 +168,7 @@ static void bucket_take(struct bucket *b, unsigned rank)
     assert(rank < b->held);
     b->order = order_take(b->order, rank) | (uint64_t)slot << 60;
     b->held--;
+    b->late -= rank < b->late;
     b->tag[slot] = 0;
     place_set(&b->entry[slot], 0);
     if (rank == b->held)
@@ -239,11 +255,10 @@ void table_prefetch_held(const struct bucket *b, const struct key128 *key, uint6
 {
     for (unsigned m = bucket_tagged(b, key); m != 0; m &= m - 1)
         entry_prefetch(&b->entry[__builtin_ctz(m)]);
-    if (timestamp_ns < b->newest_ns && b->held > 1) /* for rank_for() */
-        entry_prefetch(&b->entry[order_at(b->order, b->held - 2)]);
-    /* That goes through nearly all entries for a late event. */
-    for (size_t at = 0; timestamp_ns <= b->dropped_ns && at < sizeof b->entry; at += 64)
-        __builtin_prefetch((const char *)b->entry + at);
+    if (timestamp_ns >= b->newest_ns || timestamp_ns <= b->dropped_ns)
+        return;
+    for (unsigned rank = b->hint; rank < MIN(b->hint + 3u, b->held); rank++)
+        __builtin_prefetch(&ranked(b, rank)->timestamp_ns); /* for rank_for() */
 }
 
 const struct entry *table_find(const struct table *t, const struct key128 *key,
@@ -339,6 +354,7 @@ bool table_put_unknown(struct table *t, const struct entry *e)
     /* Nearly all live events come here: the latest one takes the slot of the earliest. */
     drop(t, b, &b->entry[slot]);
     b->order = b->order >> 4 | (uint64_t)slot << 60;
+    b->late -= b->late > 0;
     b->newest_ns = e->timestamp_ns;
     b->tag[slot] = tag_of(&e->key);
     entry_write(&b->entry[slot], e);

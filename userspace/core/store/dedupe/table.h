@@ -10,6 +10,9 @@
  * the future stay until their time has come. If none of the 16 is in a file yet, the entry goes to
  * the stash, a small common list.
  *
+ * Dropping an entry that is not later than the remembered timestamp costs nothing. So such late
+ * entries are not sorted: they come before all others, and leave in the order of their arrival.
+ *
  * Adding an entry touches the bucket's first cache line and those of one entry.
  *
  * Thread:  one owner. One other thread may read those entries, by table_read(), whose index is
@@ -35,13 +38,15 @@
 
 struct bucket {
     uint64_t dropped_ns; /* no entry that was dropped here had a later timestamp; 0: none was */
-    uint64_t newest_ns;  /* the highest timestamp of those that are held */
+    uint64_t newest_ns;  /* the timestamp of the last held entry in `order` */
     /* The numbers of the 16 slots, 4 bits each, from the lowest: first those that are held, by
      * timestamp, then the empty ones. */
     uint64_t order;
     uint16_t tag[BUCKET_ENTRIES]; /* 0: empty */
     uint32_t stashed;             /* the first of its entries in the stash, + 1 */
-    uint32_t held;
+    uint16_t held;
+    uint8_t late; /* so many of the first entries in `order` were not later than dropped_ns */
+    uint8_t hint; /* the rank of the last entry that was sorted in */
     struct entry entry[BUCKET_ENTRIES];
 };
 static_assert(sizeof(struct bucket) == 11 * 64, "the first cache line is all but the entries");
