@@ -466,6 +466,28 @@ static void test_files_and_changes_that_would_mislead_engines_are_refused(void *
         -EINVAL);
 }
 
+static int manifest_read_back(uint64_t rows, uint64_t bytes)
+{
+    const struct iceberg_layout layout = { "s3://lake/", "", .schema = "" };
+    struct iceberg_entry e = { ICEBERG_ADDED, written(a, 1) };
+    struct buffer w = { 0 };
+
+    e.file.rows = rows;
+    e.file.bytes = bytes;
+    assert_int_equal(iceberg_manifest_write(&w, &layout, &e, 1, &(struct iceberg_manifest){}), 0);
+    const int result = iceberg_manifest_read(w.data, w.bytes, &layout, &e.file, 1);
+
+    buffer_fini(&w);
+    return result;
+}
+
+static void test_a_manifest_with_a_size_that_would_wrap_is_damaged(void **state)
+{
+    assert_int_equal(manifest_read_back(UINT32_MAX, INT64_MAX), 0);
+    assert_int_equal(manifest_read_back(1, UINT64_MAX), -EBADMSG);
+    assert_int_equal(manifest_read_back(INT64_MAX, 4), -EBADMSG);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -483,6 +505,7 @@ int main(void)
         TEST(test_changes_of_other_programs_are_refused),
         TEST(test_another_owner_schema_or_place_is_refused),
         TEST(test_files_and_changes_that_would_mislead_engines_are_refused),
+        TEST(test_a_manifest_with_a_size_that_would_wrap_is_damaged),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,7 @@
 /*
  * test_table_plan.c - which of a table's files are written again.
  */
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -114,6 +115,20 @@ static void two_withdrawals_also_choose_the_files_between_them(void **state)
     free(list);
 }
 
+static void a_file_with_more_corrected_trades_than_rows_is_refused(void **state)
+{
+    const struct data_file facts = { .type = 1, .is_split = true, .corrected = 2 };
+    struct iceberg_file stored = { .type = "trade", .rows = 2 };
+    struct data_files files = { 0 };
+    struct bucket_call call = { 0 };
+
+    data_file_note(&facts, 0, stored.note);
+    assert_int_equal(data_files_list(&files, &stored, 1, &call), 0);
+    stored.rows = 1;
+    assert_int_equal(data_files_list(&files, &stored, 1, &call), -EUCLEAN);
+    data_files_fini(&files);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -121,6 +136,7 @@ int main(void)
         cmocka_unit_test(no_file_is_left_or_made_that_reaches_across_a_lost_pack),
         cmocka_unit_test(a_large_day_is_written_again_only_for_many_late_events),
         cmocka_unit_test(a_late_event_does_not_make_the_writer_read_months_of_the_log),
+        cmocka_unit_test(a_file_with_more_corrected_trades_than_rows_is_refused),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -3,6 +3,7 @@
  */
 #include "table/data_file.h"
 
+#include <stdckdint.h>
 #include <stdio.h>
 #include <sys/param.h>
 
@@ -114,7 +115,6 @@ static bool read_note(struct data_file *ret, const struct iceberg_file *stored)
         .last = field[AT_FIRST] + field[AT_RECORDS],
         .first_ns = field[AT_TIME] * NS_PER_S,
         .last_ns = (field[AT_TIME] + field[AT_SECONDS] + 1) * NS_PER_S - 1,
-        .rows = stored->rows - (piece == DATA_MAIN ? field[AT_CORRECTED] : 0),
         .memory_bytes = field[AT_KIB] * 1024,
         .time_ns_min = stored->time_ns_min,
         .time_ns_max = stored->time_ns_max,
@@ -122,6 +122,8 @@ static bool read_note(struct data_file *ret, const struct iceberg_file *stored)
         .corrected = field[AT_CORRECTED],
         .digest = field[AT_DIGEST],
     };
+    if (ckd_sub(&ret->rows, stored->rows, piece == DATA_MAIN ? field[AT_CORRECTED] : 0))
+        return false;
     ret->piece[piece].stored = stored;
     ret->piece[piece].checksum = (uint32_t)field[AT_CHECKSUM];
     if (is_split)

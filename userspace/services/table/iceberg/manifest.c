@@ -285,6 +285,7 @@ static int64_t take_entry(struct avro_reader *r, const struct iceberg_layout *l,
     avro_text(r, f->type, sizeof f->type);
     f->rows = (uint64_t)avro_long(r);
     f->bytes = (uint64_t)avro_long(r);
+    r->has_failed |= f->rows > UINT32_MAX || f->bytes > INT64_MAX; /* callers add to both */
     take_counts(r, f);
     take_counts(r, f); /* the counts of nulls come second */
     take_bounds(r, f, false);
