@@ -54,7 +54,7 @@ static bool refused_whole(struct sluice_outcome *outcome, uint32_t events,
         !receipt_next_exception(receipt, &at, &e) || e.position != 0 ||
         (e.reason != sluice_v1_Reason_BATCH_TOO_LARGE &&
          e.reason != sluice_v1_Reason_REGION_UNREACHABLE) ||
-        receipt->accepted + receipt->duplicates > 0)
+        receipt->accepted > 0 || receipt->duplicates > 0)
         return false;
     for (uint32_t i = 0; i < events; i++)
         outcome[i].reason = e.reason;

@@ -238,6 +238,7 @@ static void a_receipt_that_does_not_add_up_is_not_believed(void **state)
                                          { .position = 0, .reason = 4 } };
     struct receipt_exception outside = { .position = 2, .reason = 3 };
     struct receipt_exception nowhere = { .position = 0, .reason = sluice_v1_Reason_DUPLICATE };
+    struct receipt_exception whole = { .reason = sluice_v1_Reason_BATCH_TOO_LARGE };
     struct receipt_assigned a = { .position = 9, .id_bytes = 1, .id = (const uint8_t *)"x" };
     struct receipt wrong[] = {
         { .index = 5, .accepted = 1 },
@@ -249,6 +250,7 @@ static void a_receipt_that_does_not_add_up_is_not_believed(void **state)
         { .index = 5, .accepted = 1, .refused = 1, .exceptions = 1, .exception = &outside },
         { .index = 5, .accepted = 1, .duplicates = 1, .exceptions = 1, .exception = &nowhere },
         { .index = 5, .accepted = 2, .assigned = 1, .assigned_id = &a },
+        { .accepted = 1, .duplicates = ~0u, .refused = 2, .exceptions = 1, .exception = &whole },
     };
     struct sluice_client *c = client_open_default();
     uint64_t request = batch_of_two(c);
