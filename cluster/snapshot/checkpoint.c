@@ -202,8 +202,7 @@ int checkpoint_decode(const void *bytes, size_t n, struct cluster_checkpoint *k)
     struct list list[LISTS];
     pb_istream_t s;
 
-    assert(n <= CHECKPOINT_BYTES_MAX + 1);
-    if (n < sizeof h)
+    if (n < sizeof h || n > CHECKPOINT_BYTES_MAX) /* a pack's section may be longer */
         return -EILSEQ;
     memcpy(&h, bytes, sizeof h);
     if (h.magic != CHECKPOINT_MAGIC || h.version != CHECKPOINT_VERSION || h.bytes != n - sizeof h ||

@@ -490,6 +490,14 @@ static void a_full_table_counts_what_it_cannot_track_and_fits_into_a_checkpoint(
     assert_memory_equal(&again.gaps.counts, &g.counts, sizeof g.counts);
 }
 
+static void a_checkpoint_that_is_too_long_is_damaged(void **state)
+{
+    static struct cluster_checkpoint k;
+    static uint8_t bytes[CHECKPOINT_BYTES_MAX + 2];
+
+    assert_int_equal(checkpoint_decode(bytes, sizeof bytes, &k), -EILSEQ);
+}
+
 static void the_first_name_that_matches_decides(void **state)
 {
     static const char *const wrong[] = { "a,,b", "a,", "!", "a*b", "a\tb", "\xff" };
@@ -530,6 +538,7 @@ int main(void)
         T(a_flood_of_names_displaces_no_steady_producer),
         T(a_flood_of_runs_with_gaps_displaces_no_steady_producer),
         T(a_full_table_counts_what_it_cannot_track_and_fits_into_a_checkpoint),
+        T(a_checkpoint_that_is_too_long_is_damaged),
         T(the_first_name_that_matches_decides),
     };
 
