@@ -106,8 +106,8 @@ static int chunk_has_key(struct search *s, uint32_t chunk)
     return 0;
 }
 
-/* Adds all events of the chunk to the neighbours. Returns 1 and the one that answers the question, 0 if it lies
- * in another record than those asked for, or a negative errno. */
+/* Adds all events of the chunk to the neighbours. Returns 1 and the one that answers the question,
+ * 0 if it lies in another record than those asked for, or a negative errno. */
 static int read_chunk(struct search *s, uint32_t chunk, struct entry *ret)
 {
     const struct stripe_chunk *c = &s->stripe->chunk[chunk];
