@@ -25,14 +25,30 @@ static void drop(struct loop *l, unsigned i, bool stopping)
     atomic_fetch_sub(l->config.connections, 1);
 }
 
+void loop_drop(struct loop *l, unsigned i) { drop(l, i, false); }
+
+void loop_add(struct loop *l, void *connection)
+{
+    assert(l->n < l->config.connections_max);
+    l->connection[l->n++] = connection;
+    atomic_fetch_add(l->config.connections, 1);
+}
+
 static void serve(struct loop *l)
 {
+    const struct loop_kind *kind = l->config.kind;
+
+    if (kind->turn != NULL)
+        kind->turn(l->config.arg);
+    take_given(l);
     for (unsigned i = 0; i < l->n;) {
-        if (l->config.kind->work(l->config.arg, l->connection[i], clock_monotonic_ns()))
+        if (kind->work(l->config.arg, l->connection[i], clock_monotonic_ns()))
             i++;
         else
-            drop(l, i, false);
+            loop_drop(l, i);
     }
+    if (kind->served != NULL)
+        kind->served(l->config.arg);
 }
 
 /* Is there work that needs no waiting? */
@@ -49,13 +65,13 @@ static bool is_due(struct loop *l)
     return due;
 }
 
-static void wait_for_work(struct loop *l)
+static void wait_for_work(struct loop *l, int wait_ms)
 {
     const struct loop_kind *kind = l->config.kind;
     unsigned n = 1;
 
     l->poll[0] = (struct pollfd){ .fd = l->wake.fd, .events = POLLIN };
-    l->wait_ms = l->n > 0 ? TURN_MS : kind->idle_ms;
+    l->wait_ms = wait_ms;
     for (unsigned i = 0; i < l->n; i++)
         n += kind->waits_for(l->config.arg, l->connection[i], l->poll + n);
     if (kind->server_waits_for != NULL)
@@ -76,16 +92,20 @@ static void loop_main(void *arg)
     const struct loop_kind *kind = l->config.kind;
 
     while (!thread_stops(&l->thread)) {
-        if (kind->turn != NULL)
-            kind->turn(l->config.arg);
-        take_given(l);
         serve(l);
         if (kind->polled != NULL || !is_due(l))
-            wait_for_work(l);
+            wait_for_work(l, l->n > 0 ? TURN_MS : kind->idle_ms);
     }
 }
 
-int loop_start(struct loop *l, const struct loop_config *config)
+void loop_do_work(struct loop *l, int wait_ms_max)
+{
+    assert(!l->thread.started && wait_ms_max >= 0);
+    wait_for_work(l, wait_ms_max);
+    serve(l);
+}
+
+int loop_init(struct loop *l, const struct loop_config *config)
 {
     const unsigned n = config->connections_max;
     int e = wake_open(&l->wake);
@@ -96,9 +116,12 @@ int loop_start(struct loop *l, const struct loop_config *config)
     l->connection = calloc(n, sizeof *l->connection);
     l->given = calloc(n, sizeof *l->given);
     l->poll = calloc(1 + n + config->more_fds_max, sizeof *l->poll);
-    if (l->connection == NULL || l->given == NULL || l->poll == NULL)
-        return -ENOMEM;
-    return thread_start(&l->thread, config->kind->name, loop_main, l);
+    return l->connection == NULL || l->given == NULL || l->poll == NULL ? -ENOMEM : 0;
+}
+
+int loop_start(struct loop *l)
+{
+    return thread_start(&l->thread, l->config.kind->name, loop_main, l);
 }
 
 void loop_stop(struct loop *l)

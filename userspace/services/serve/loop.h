@@ -1,9 +1,9 @@
 /*
- * loop.h - the thread of a server that is handed its connections: readers, HTTP and HTTP/2.
+ * loop.h - the thread of a server: readers, HTTP, HTTP/2 and the admin socket.
  *
- * A worker accepts a connection, and hands it over when it knows which server it is for. In each
- * turn, the loop does a bounded piece of work for every connection. It sleeps in poll() when none
- * of them can continue.
+ * A worker accepts a connection, and hands it over when it knows which server it is for. The admin
+ * server accepts its own. In each turn, the loop does a bounded piece of work for every connection.
+ * It sleeps in poll() when none of them can continue.
  *
  * Thread:  its own, which calls the functions of struct loop_kind. Any thread hands over.
  * Limits:  connections_max, which several loops may share.
@@ -23,6 +23,8 @@ struct loop_kind {
     void (*turn)(void *arg);
     /* Returns false when the connection is to be closed. */
     bool (*work)(void *arg, void *connection, uint64_t now_ns);
+    /* Called after work() for all connections; or NULL. */
+    void (*served)(void *arg);
     /* Would work() do something without new input? */
     bool (*is_due)(void *arg, const void *connection, uint64_t now_ns);
     /* Fills in the descriptors that the connection waits for, and returns their number. */
@@ -56,7 +58,10 @@ struct loop {
 };
 
 /* l begins as zeros. Copies config. Returns 0 or a negative errno. */
-int loop_start(struct loop *l, const struct loop_config *config);
+int loop_init(struct loop *l, const struct loop_config *config);
+int loop_start(struct loop *l);
+/* In place of the thread: waits for at most wait_ms_max, and then does one turn. */
+void loop_do_work(struct loop *l, int wait_ms_max);
 /* Ends the thread and closes all connections. Like loop_fini(), it accepts a loop that was not
  * started, or whose start has failed. */
 void loop_stop(struct loop *l);
@@ -69,5 +74,10 @@ bool loop_reserve(struct loop *l);
 /* Takes the connection with that socket. Returns 0. Frees the place and returns -ENOMEM for NULL,
  * or -ESHUTDOWN after loop_stop(), and then the connection stays the caller's. */
 int loop_take(struct loop *l, int fd, void *connection);
+
+/* For turn() and served(). The loop takes a connection, for which it must have a place. */
+void loop_add(struct loop *l, void *connection);
+/* For the same. Closes the connection with this index, which the last one then gets. */
+void loop_drop(struct loop *l, unsigned i);
 
 #endif

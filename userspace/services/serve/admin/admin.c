@@ -1,18 +1,16 @@
 /*
- * admin.c - the admin socket and the loop around its connections; see admin.h.
+ * admin.c - the admin socket, and its connections on a loop (serve/loop.h); see admin.h.
  *
- * Everything happens in admin_do_work(): poll, accept, then for each connection read, one piece of
- * work, write. The thread only calls it until it is told to stop.
+ * In a turn, each connection reads, does one piece of work, and writes. Then new ones are accepted.
  */
 #include "serve/admin/admin.h"
 
 #include <assert.h>
 #include <errno.h>
-#include <limits.h>
-#include <poll.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -21,19 +19,20 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/text_fault.h"
-#include "base/thread/thread.h"
 #include "cluster/cluster.h"
 #include "net/auth/auth.h"
 #include "serve/admin/admin_connection.h"
 #include "serve/admin/admin_path.h"
+#include "serve/loop.h"
 
 #define ACCEPTS_PER_TURN  8u
 #define TAILS_THAT_END    4u                /* beside connections_max of those that follow */
 #define ACCEPT_BACKOFF_NS (200 * NS_PER_MS) /* after accept() had no descriptor or memory */
 
-enum { POLL_WAKE, POLL_SOCKET, POLL_REMOTE, POLL_FIRST };
+enum { POLL_SOCKET, POLL_REMOTE, LISTENERS };
 
 struct admin {
+    struct loop loop; /* its connections are struct admin_connection */
     struct admin_config config;
     struct admin_answerer answerer;
     char path[sizeof((struct sockaddr_un *)0)->sun_path];
@@ -41,15 +40,14 @@ struct admin {
     bool bound; /* path is ours, and refers to this file: */
     dev_t device;
     ino_t inode;
-    struct wake wake;
     bool watching;
-    uint64_t accept_after_ns;             /* 0: now */
-    struct admin_connection **connection; /* places_max() of both kinds, packed */
-    struct pollfd *poll;                  /* FIRST more */
-    unsigned connections, remote;         /* of them, over TLS */
-    _Atomic unsigned connections_seen;
-    struct thread thread;
+    uint64_t accept_after_ns;       /* monotonic */
+    const struct pollfd *listeners; /* [LISTENERS] of the last poll(); NULL before the first */
+    _Atomic unsigned connections;
+    unsigned remote; /* of them, over TLS */
 };
+
+static const struct loop_kind admin_kind;
 
 /* Removes a dead daemon's socket, so that ours can take its place. */
 static int remove_stale(const struct sockaddr_un *address, char error[ADMIN_OPEN_ERROR_BYTES])
@@ -115,29 +113,25 @@ int admin_open(struct admin **ret, const struct admin_config *config,
                const struct admin_source *source, char error[ADMIN_OPEN_ERROR_BYTES])
 {
     struct admin *a = ALLOC_ALIGNED(struct admin);
-    unsigned places;
+    struct loop_config loop = { .kind = &admin_kind, .arg = a, .more_fds_max = LISTENERS };
     int rc = -ENOMEM;
 
     error[0] = '\0';
     if (a == NULL)
         goto fail;
-    a->fd = a->remote_fd = a->wake.fd = -1;
+    a->fd = a->remote_fd = -1;
     a->config = *config;
     a->answerer.source = *source;
-    a->answerer.tasks.wake = &a->wake;
+    a->answerer.tasks.wake = &a->loop.wake;
     config_defaults(&a->config);
     rc = -ENAMETOOLONG;
     if (strlen(config->path) >= sizeof a->path)
         goto fail;
     memcpy(a->path, config->path, strlen(config->path));
-    places = places_max(a, false) + places_max(a, true);
-    a->connection = calloc(places, sizeof *a->connection);
-    a->poll = calloc(places + POLL_FIRST, sizeof *a->poll);
-    rc = -ENOMEM;
-    if (a->connection == NULL || a->poll == NULL || fetch_buffer_init(&a->answerer.fetched) < 0)
-        goto fail;
-    rc = wake_open(&a->wake)
-             ?: auth_view_open(&a->answerer.auth, config->tls != NULL ? config->auth : NULL);
+    loop.connections = &a->connections;
+    loop.connections_max = places_max(a, false) + places_max(a, true);
+    rc = loop_init(&a->loop, &loop) ?: fetch_buffer_init(&a->answerer.fetched);
+    rc = rc ?: auth_view_open(&a->answerer.auth, config->tls != NULL ? config->auth : NULL);
     if (rc == 0)
         rc = socket_bind(a, error);
     if (rc == 0 && config->tls != NULL) {
@@ -156,16 +150,16 @@ fail:
     return rc;
 }
 
-static void drop(struct admin *a, unsigned i)
+static void on_close(void *arg, void *connection, bool stopping)
 {
-    struct admin_connection *c = a->connection[i];
+    struct admin *a = arg;
+    struct admin_connection *c = connection;
 
     tap_stop(&a->answerer, c);
     operation_leave(c);
     query_leave(c);
     a->remote -= c->tls != NULL;
     connection_close(c);
-    a->connection[i] = a->connection[--a->connections];
 }
 
 /* --- places -------------------------------------------------------------------------------------
@@ -192,8 +186,8 @@ static unsigned tails_of(const struct admin *a, bool remote, bool reader, bool f
 {
     unsigned n = 0;
 
-    for (unsigned i = 0; i < a->connections; i++) {
-        const struct admin_connection *c = a->connection[i];
+    for (unsigned i = 0; i < a->loop.n; i++) {
+        const struct admin_connection *c = a->loop.connection[i];
 
         n += (follows(c) || (c->tail.on && !follow)) && (c->tls != NULL || !remote) &&
              (c->role == CERTIFICATE_READER || !reader);
@@ -244,9 +238,11 @@ static unsigned strangers_from(const struct admin *a, const struct in6_addr *fro
 {
     unsigned n = 0;
 
-    for (unsigned i = 0; i < a->connections; i++)
-        n += is_stranger(a->connection[i]) &&
-             memcmp(&a->connection[i]->from, from, sizeof *from) == 0;
+    for (unsigned i = 0; i < a->loop.n; i++) {
+        const struct admin_connection *c = a->loop.connection[i];
+
+        n += is_stranger(c) && memcmp(&c->from, from, sizeof *from) == 0;
+    }
     return n;
 }
 
@@ -267,23 +263,24 @@ static unsigned gives_way(const struct admin *a, const struct admin_connection *
  * several, the oldest. */
 static bool make_place(struct admin *a, bool remote)
 {
-    unsigned out = a->connections, most = 0,
-             there = remote ? a->remote : a->connections - a->remote;
+    unsigned out = a->loop.n, most = 0, there = remote ? a->remote : a->loop.n - a->remote;
+    uint64_t oldest_ns = 0;
 
     if (there < places_max(a, remote))
         return true;
-    for (unsigned i = 0; i < a->connections; i++) {
-        const struct admin_connection *c = a->connection[i];
+    for (unsigned i = 0; i < a->loop.n; i++) {
+        const struct admin_connection *c = a->loop.connection[i];
         unsigned n = (c->tls != NULL) == remote ? gives_way(a, c) : 0;
 
-        if (n > most || (n > 0 && n == most && c->since_ns < a->connection[out]->since_ns)) {
+        if (n > most || (n > 0 && n == most && c->since_ns < oldest_ns)) {
+            oldest_ns = c->since_ns;
             out = i;
             most = n;
         }
     }
     if (most == 0)
         return false;
-    drop(a, out);
+    loop_drop(&a->loop, out);
     return true;
 }
 
@@ -305,6 +302,7 @@ static void turn_away(int fd, int code, const char *sentence)
 
 static void take(struct admin *a, int fd, uint64_t now_ns)
 {
+    struct admin_connection *c;
     struct ucred peer;
     socklen_t bytes = sizeof peer;
     char sentence[ADMIN_ERROR_BYTES];
@@ -326,11 +324,12 @@ static void take(struct admin *a, int fd, uint64_t now_ns)
         turn_away(fd, EBUSY, sentence);
         return;
     }
-    if (connection_open(&a->connection[a->connections], fd, peer.uid, now_ns) < 0) {
+    if (connection_open(&c, fd, peer.uid, now_ns) < 0) {
         turn_away(fd, ENOMEM, "no memory for another admin connection");
         return;
     }
-    a->connection[a->connections++]->pid = peer.pid;
+    c->pid = peer.pid;
+    loop_add(&a->loop, c);
 }
 
 static void take_remote(struct admin *a, int fd, uint64_t now_ns)
@@ -345,15 +344,15 @@ static void take_remote(struct admin *a, int fd, uint64_t now_ns)
         connection_close(c);
         return;
     }
-    a->connection[a->connections++] = c;
+    loop_add(&a->loop, c);
     a->remote++;
 }
 
-static int accept_some(struct admin *a, int from, uint64_t now_ns)
+static void accept_some(struct admin *a, int from)
 {
-    unsigned n;
+    const uint64_t now_ns = clock_monotonic_ns();
 
-    for (n = 0; n < ACCEPTS_PER_TURN; n++) {
+    for (unsigned n = 0; n < ACCEPTS_PER_TURN; n++) {
         int fd = accept4(from, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
 
         if (fd >= 0) {
@@ -365,7 +364,6 @@ static int accept_some(struct admin *a, int from, uint64_t now_ns)
         if (errno != ECONNABORTED && errno != EINTR)
             break;
     }
-    return (int)n;
 }
 
 /* Until when may c stay in its state? */
@@ -403,29 +401,27 @@ static bool is_pending(const struct admin_connection *c)
     return c->tls != NULL && connection_is_known(c) && tls_pending(c->tls);
 }
 
-static int connection_turn(struct admin *a, struct admin_connection *c, short revents,
-                           uint64_t now_ns)
+static bool on_work(void *arg, void *connection, uint64_t now_ns)
 {
+    struct admin *a = arg;
+    struct admin_connection *c = connection;
+    const short revents = c->revents;
     bool tailed = c->tail.on || follows(c);
-    int n = 0, work;
+    int work;
 
-    if (!connection_is_known(c) && revents != 0) {
+    if (!connection_is_known(c) && revents != 0)
         remote_handshake(c);
-        n++;
-    }
     if (!connection_is_known(c)) {
         connection_update(c, now_ns);
         expire(a, c, now_ns);
-        return n;
+        return !c->broken;
     }
     remote_expire(&a->answerer, c);
     if (((revents & (POLLIN | POLLHUP | POLLERR)) != 0 || is_pending(c)) &&
-        connection_wants_input(c)) {
+        connection_wants_input(c))
         connection_read(c);
-        n++;
-    } else if ((revents & (POLLERR | POLLHUP | POLLRDHUP)) != 0) {
+    else if ((revents & (POLLERR | POLLHUP | POLLRDHUP)) != 0)
         c->broken = true;
-    }
     work = connection_work(&a->answerer, c, now_ns);
     if ((c->tail.on || follows(c)) && !tailed)
         limit_tails(a, c);
@@ -435,7 +431,7 @@ static int connection_turn(struct admin *a, struct admin_connection *c, short re
     connection_update(c, now_ns);
     expire(a, c, now_ns);
     connection_update(c, now_ns);
-    return n + work;
+    return !c->broken;
 }
 
 /* The source wakes us for commits only while a connection follows the log. */
@@ -445,17 +441,17 @@ static void watch_update(struct admin *a)
     bool follow = false;
     unsigned i;
 
-    for (i = 0; i < a->connections; i++)
-        follow |= follows(a->connection[i]);
+    for (i = 0; i < a->loop.n; i++)
+        follow |= follows(a->loop.connection[i]);
     if (follow && !a->watching)
-        a->watching = s->watch(s->arg, &a->wake) == 0;
+        a->watching = s->watch(s->arg, &a->loop.wake) == 0;
     else if (!follow && a->watching) {
-        s->unwatch(s->arg, &a->wake);
+        s->unwatch(s->arg, &a->loop.wake);
         a->watching = false;
     }
     /* Without a watch, followers are refused, because they would wait for ever. */
-    for (i = 0; follow && !a->watching && i < a->connections; i++) {
-        struct admin_connection *c = a->connection[i];
+    for (i = 0; follow && !a->watching && i < a->loop.n; i++) {
+        struct admin_connection *c = a->loop.connection[i];
 
         if (!follows(c))
             continue;
@@ -464,113 +460,101 @@ static void watch_update(struct admin *a)
     }
 }
 
-static int wait_ms(const struct admin *a, int timeout_ms, uint64_t now_ns)
-{
-    uint64_t until = UINT64_MAX, ms;
-    unsigned i;
-
-    if (thread_stops(&a->thread))
-        return 0;
-    for (i = 0; i < a->connections; i++) {
-        uint64_t deadline = connection_deadline_ns(a, a->connection[i]);
-        const struct admin_tail *tail = &a->connection[i]->tail;
-
-        if (connection_runnable(a->connection[i], &a->answerer.source.log, now_ns) ||
-            (is_pending(a->connection[i]) && connection_wants_input(a->connection[i])))
-            return 0;
-        until = deadline < until ? deadline : until;
-        if (query_progress_due_ns(a->connection[i]) < until)
-            until = query_progress_due_ns(a->connection[i]);
-        if (query_turn_ns(a->connection[i]) > now_ns && query_turn_ns(a->connection[i]) < until)
-            until = query_turn_ns(a->connection[i]);
-        if (a->connection[i]->tap.on && a->connection[i]->tap.next_ns < until)
-            until = a->connection[i]->tap.next_ns;
-        if (tail->on && tail->look_ns > now_ns && tail->look_ns < until)
-            until = tail->look_ns;
-        if (tail->on && tail->until_ns > now_ns && tail->until_ns < until)
-            until = tail->until_ns;
-        if (tail->on && tail->heartbeat_ns > now_ns && tail->heartbeat_ns < until)
-            until = tail->heartbeat_ns;
-    }
-    if (a->accept_after_ns != 0 && a->accept_after_ns < until)
-        until = a->accept_after_ns;
-    if (until == UINT64_MAX)
-        return timeout_ms;
-    ms = until > now_ns ? (until - now_ns + NS_PER_MS - 1) / NS_PER_MS : 0;
-    ms = ms < INT_MAX ? ms : INT_MAX;
-    return timeout_ms >= 0 && (uint64_t)timeout_ms < ms ? timeout_ms : (int)ms;
-}
-
-static void poll_all(struct admin *a, int timeout_ms)
-{
-    uint64_t now_ns = clock_monotonic_ns();
-    unsigned i;
-
-    if (a->accept_after_ns <= now_ns)
-        a->accept_after_ns = 0;
-    a->poll[POLL_WAKE] = (struct pollfd){ .fd = a->wake.fd, .events = POLLIN };
-    a->poll[POLL_SOCKET] =
-        (struct pollfd){ .fd = a->accept_after_ns ? -1 : a->fd, .events = POLLIN };
-    a->poll[POLL_REMOTE] =
-        (struct pollfd){ .fd = a->accept_after_ns ? -1 : a->remote_fd, .events = POLLIN };
-    for (i = 0; i < a->connections; i++) {
-        const struct admin_connection *c = a->connection[i];
-        int events =
-            (connection_wants_input(c) ? POLLIN : 0) | (connection_pending(c) > 0 ? POLLOUT : 0);
-
-        /* TCP reports a peer that has gone by RDHUP, and a Unix socket by HUP. */
-        if (c->tls != NULL)
-            events = connection_is_known(c) ? events | POLLRDHUP : tls_wants(c->tls);
-        a->poll[i + POLL_FIRST] = (struct pollfd){ .fd = c->fd, .events = (short)events };
-    }
-    wake_prepare(&a->wake);
-    if (poll(a->poll, a->connections + POLL_FIRST, wait_ms(a, timeout_ms, now_ns)) < 0) {
-        for (i = 0; i < a->connections + POLL_FIRST; i++)
-            a->poll[i].revents = 0;
-    }
-    wake_done(&a->wake);
-    if (a->poll[POLL_WAKE].revents != 0)
-        wake_drain(&a->wake);
-}
-
-int admin_do_work(struct admin *a, int timeout_ms)
-{
-    uint64_t now_ns;
-    unsigned i;
-    int n = 0;
-
-    poll_all(a, timeout_ms);
-    now_ns = clock_monotonic_ns();
-    for (i = 0; i < a->connections; i++)
-        n += connection_turn(a, a->connection[i], a->poll[i + POLL_FIRST].revents, now_ns);
-    watch_update(a);
-    operations_reap(&a->answerer);
-    for (i = a->connections; i > 0; i--) {
-        if (a->connection[i - 1]->broken)
-            drop(a, i - 1);
-    }
-    if (a->poll[POLL_SOCKET].revents != 0)
-        n += accept_some(a, a->fd, now_ns);
-    if (a->poll[POLL_REMOTE].revents != 0)
-        n += accept_some(a, a->remote_fd, now_ns);
-    atomic_store(&a->connections_seen, a->connections);
-    return n;
-}
-
-static void admin_thread(void *arg)
+static void on_served(void *arg)
 {
     struct admin *a = arg;
     const struct admin_source *s = &a->answerer.source;
 
-    cluster_set_impatient(true); /* one waiting request would hold up the status */
-    while (!thread_stops(&a->thread)) {
-        admin_do_work(a, LOG_READER_REST_MS);
-        s->log.rest(s->log.arg);
-        parts_rest(s->parts, s->log.kept(s->log.arg));
+    watch_update(a);
+    operations_reap(&a->answerer);
+    for (unsigned i = 0; a->listeners != NULL && i < LISTENERS; i++) {
+        if (a->listeners[i].revents != 0)
+            accept_some(a, a->listeners[i].fd);
     }
+    s->log.rest(s->log.arg);
+    parts_rest(s->parts, s->log.kept(s->log.arg));
 }
 
-int admin_start(struct admin *a) { return thread_start(&a->thread, "admin", admin_thread, a); }
+/* One waiting request would hold up the status. */
+static void on_turn(void *arg) { cluster_set_impatient(true); }
+
+static bool on_is_due(void *arg, const void *connection, uint64_t now_ns)
+{
+    const struct admin *a = arg;
+    const struct admin_connection *c = connection;
+
+    return c->broken || connection_runnable(c, &a->answerer.source.log, now_ns) ||
+           (is_pending(c) && connection_wants_input(c));
+}
+
+static void wake_by(struct admin *a, uint64_t until_ns, uint64_t now_ns)
+{
+    const uint64_t ms = until_ns > now_ns ? (until_ns - now_ns - 1) / NS_PER_MS + 1 : 0;
+
+    a->loop.wait_ms = (int)MIN((uint64_t)a->loop.wait_ms, ms);
+}
+
+static unsigned on_waits_for(void *arg, const void *connection, struct pollfd *ret)
+{
+    struct admin *a = arg;
+    const struct admin_connection *c = connection;
+    const uint64_t now_ns = clock_monotonic_ns();
+    const uint64_t tail_ns[] = { c->tail.look_ns, c->tail.until_ns, c->tail.heartbeat_ns };
+    int events =
+        (connection_wants_input(c) ? POLLIN : 0) | (connection_pending(c) > 0 ? POLLOUT : 0);
+
+    wake_by(a, MIN(connection_deadline_ns(a, c), query_progress_due_ns(c)), now_ns);
+    if (query_turn_ns(c) > now_ns)
+        wake_by(a, query_turn_ns(c), now_ns);
+    if (c->tap.on)
+        wake_by(a, c->tap.next_ns, now_ns);
+    for (unsigned i = 0; c->tail.on && i < sizeof tail_ns / sizeof *tail_ns; i++) {
+        if (tail_ns[i] > now_ns)
+            wake_by(a, tail_ns[i], now_ns);
+    }
+    /* TCP reports a peer that has gone by RDHUP, and a Unix socket by HUP. */
+    if (c->tls != NULL)
+        events = connection_is_known(c) ? events | POLLRDHUP : tls_wants(c->tls);
+    *ret = (struct pollfd){ .fd = c->fd, .events = (short)events };
+    return 1;
+}
+
+static unsigned on_server_waits_for(void *arg, struct pollfd *ret)
+{
+    struct admin *a = arg;
+    const uint64_t now_ns = clock_monotonic_ns();
+    const bool backs_off = a->accept_after_ns > now_ns;
+
+    if (backs_off)
+        wake_by(a, a->accept_after_ns, now_ns);
+    ret[POLL_SOCKET] = (struct pollfd){ .fd = backs_off ? -1 : a->fd, .events = POLLIN };
+    ret[POLL_REMOTE] = (struct pollfd){ .fd = backs_off ? -1 : a->remote_fd, .events = POLLIN };
+    a->listeners = ret;
+    return LISTENERS;
+}
+
+static unsigned on_polled(void *connection, const struct pollfd *from)
+{
+    ((struct admin_connection *)connection)->revents = from->revents;
+    return 1;
+}
+
+static const struct loop_kind admin_kind = {
+    .name = "admin",
+    .idle_ms = LOG_READER_REST_MS,
+    .turn = on_turn,
+    .work = on_work,
+    .served = on_served,
+    .is_due = on_is_due,
+    .waits_for = on_waits_for,
+    .server_waits_for = on_server_waits_for,
+    .polled = on_polled,
+    .close = on_close,
+};
+
+void admin_do_work(struct admin *a, int timeout_ms) { loop_do_work(&a->loop, timeout_ms); }
+
+int admin_start(struct admin *a) { return loop_start(&a->loop); }
 
 /* Another daemon may have taken the path in the meantime. */
 static void socket_remove(struct admin *a)
@@ -587,11 +571,9 @@ void admin_close(struct admin *a)
 {
     if (a == NULL)
         return;
-    thread_stop(&a->thread, &a->wake);
+    loop_stop(&a->loop);
     if (a->watching)
-        a->answerer.source.unwatch(a->answerer.source.arg, &a->wake);
-    while (a->connections > 0)
-        drop(a, 0);
+        a->answerer.source.unwatch(a->answerer.source.arg, &a->loop.wake);
     operations_end(&a->answerer);
     tasks_wait(&a->answerer.tasks);
     fetch_buffer_fini(&a->answerer.fetched);
@@ -599,9 +581,7 @@ void admin_close(struct admin *a)
     socket_remove(a);
     if (a->remote_fd >= 0)
         close(a->remote_fd);
-    wake_close(&a->wake);
-    free(a->connection);
-    free(a->poll);
+    loop_fini(&a->loop);
     free(a);
 }
 
@@ -615,4 +595,4 @@ uint16_t admin_port(const struct admin *a)
     return ntohs(at.sin6_port); /* sin_port is at the same place */
 }
 
-unsigned admin_connections(const struct admin *a) { return atomic_load(&a->connections_seen); }
+unsigned admin_connections(const struct admin *a) { return atomic_load(&a->connections); }

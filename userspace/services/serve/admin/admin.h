@@ -7,9 +7,9 @@
  * so (net/admin_requests.h), and others get a sentence for each request. It knows the daemon and
  * the log only through struct admin_source.
  *
- * Thread:  one, poll(); struct admin_source's functions run on it and may wait for other threads. A
- *          turn does a bounded piece of work for each connection: one request, a few records of its
- *          tail, or a few samples of its tap.
+ * Thread:  one, serve/loop.h; struct admin_source's functions run on it and may wait for other
+ *          threads. A turn does a bounded piece of work for each connection: one request, a few
+ *          records of its tail, or a few samples of its tap.
  * Memory:  per connection an input buffer of one request and an output buffer of ADMIN_OUT_BYTES.
  * Limits:  connections_max that follow the log, of which half may come over TLS. For other
  *          requests, the socket and TLS have CONFIG_ADMIN_RESERVE places each. A connection that
@@ -200,9 +200,8 @@ int admin_open(struct admin **ret, const struct admin_config *config,
 /* Starts the thread. 0 or a negative errno. */
 int admin_start(struct admin *a);
 
-/* One turn of the thread, for callers that have not started it. Waits at most timeout_ms (-1: until
- * something happens). Returns the number of things done. */
-int admin_do_work(struct admin *a, int timeout_ms);
+/* One turn of the thread, for callers that have not started it. Waits at most timeout_ms. */
+void admin_do_work(struct admin *a, int timeout_ms);
 
 /* Ends the thread, closes all connections, removes the socket. Waits for operate() to return. Safe
  * on NULL. */

@@ -67,6 +67,7 @@ struct admin_connection {
     struct in6_addr from; /* address, over TLS; IPv4 as ::ffff:a.b.c.d */
     enum connection_state state;
     uint64_t since_ns; /* when state began, or its last output was taken; monotonic */
+    short revents;     /* of the last poll() */
     bool eof;          /* the peer sends no more */
     bool closing;      /* close when the output is out */
     bool broken;       /* close now */

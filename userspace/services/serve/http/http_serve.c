@@ -188,14 +188,15 @@ int http_serve_open(struct http_serve **ret, const struct http_serve_config *con
         e = config->source.watch(config->source.arg, &s->commits);
     s->watched = e == 0;
     if (e == 0)
-        e = loop_start(&s->loop,
-                       &(struct loop_config){
-                           .kind = &http_kind,
-                           .arg = s,
-                           .connections = &s->connections,
-                           .connections_max = config->readers_max + HTTP_SPARE_CONNECTIONS,
-                           .more_fds_max = HTTP_LISTENERS_MAX + 1,
-                       });
+        e = loop_init(&s->loop,
+                      &(struct loop_config){
+                          .kind = &http_kind,
+                          .arg = s,
+                          .connections = &s->connections,
+                          .connections_max = config->readers_max + HTTP_SPARE_CONNECTIONS,
+                          .more_fds_max = HTTP_LISTENERS_MAX + 1,
+                      })
+                ?: loop_start(&s->loop);
     if (e < 0) {
         http_serve_close(s);
         return e;

@@ -82,13 +82,15 @@ int http2_serve_open(struct http2_serve **ret, const struct http2_serve_config *
     if (s == NULL)
         return -ENOMEM;
     s->config = *config;
-    e = loop_start(&s->loop, &(struct loop_config){
-                                 .kind = &http2_kind,
-                                 .arg = s,
-                                 .connections = &s->connections,
-                                 .connections_max = 2 * config->connections_max,
-                                 .more_fds_max = config->streams_max,
-                             });
+    e = loop_init(&s->loop,
+                  &(struct loop_config){
+                      .kind = &http2_kind,
+                      .arg = s,
+                      .connections = &s->connections,
+                      .connections_max = 2 * config->connections_max,
+                      .more_fds_max = config->streams_max,
+                  })
+            ?: loop_start(&s->loop);
     if (e < 0) {
         http2_serve_close(s);
         return e;

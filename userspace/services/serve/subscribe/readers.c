@@ -92,7 +92,8 @@ static int serving_start(struct readers *r, struct serving *s)
         return e;
     s->log = committed_source(s->committed, r->config.type_names, r->config.type_names_arg);
     s->tasks.wake = &s->loop.wake;
-    e = auth_view_open(&s->auth, r->config.auth) ?: loop_start(&s->loop, &loop);
+    e = auth_view_open(&s->auth, r->config.auth) ?: loop_init(&s->loop, &loop);
+    e = e ?: loop_start(&s->loop);
     s->commits.fd = s->loop.wake.fd;
     if (e == 0)
         e = cluster_watch(r->config.cluster, &s->commits);
