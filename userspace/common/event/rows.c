@@ -49,6 +49,16 @@ char *rows_put_text(char *to, const struct rows *r, const char *text, size_t byt
     return to;
 }
 
+char *rows_put_time(char *to, const struct rows *r, uint64_t ns)
+{
+    const char *quote = rows_are_json(r) ? "\"" : "";
+
+    if (r->columns.times == TIME_FORM_MS)
+        return digits_put_parts(to, ns / NS_PER_MS, 0);
+    text_time_put(to = stpcpy(to, quote), ns);
+    return stpcpy(to + TEXT_TIME_BYTES, quote);
+}
+
 static void add_text(struct rows *r, const char *text, size_t bytes)
 {
     char *to = buffer_room(r->out, ROWS_ESCAPE_BYTES * bytes + ROWS_CELL_BYTES);
@@ -113,18 +123,13 @@ char *rows_put_markout(char *to, const struct rows *r, const struct markout *of_
 {
     const struct markout_column c = r->columns.markout[column];
     const struct markout *m = &of_row[c.offset];
-    char text[TEXT_TIME_BYTES_MAX];
     __int128 number = 0;
 
     if (c.value == MARKOUT_TIME ? m->time_ns == 0 : !markout_decimal(m, c.value, &number))
         return to;
     to = rows_are_json(r) ? rows_put_key(to, &r->key[column]) : to;
-    if (c.value != MARKOUT_TIME)
-        return digits_put_price(to, number);
-    if (r->columns.times == TIME_FORM_MS)
-        return digits_put_parts(to, m->time_ns / NS_PER_MS, 0);
-    text_time_put(text, m->time_ns);
-    return rows_put_text(to, r, text, TEXT_TIME_BYTES);
+    return c.value == MARKOUT_TIME ? rows_put_time(to, r, m->time_ns)
+                                   : digits_put_price(to, number);
 }
 
 /* Returns whether the column has a value. */

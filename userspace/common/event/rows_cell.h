@@ -42,6 +42,7 @@ static inline char *rows_put_separator(char *to, struct rows *r)
 
 /* Writes untrusted text. ROWS_CSV makes a spreadsheet show it, and not compute it. */
 char *rows_put_text(char *to, const struct rows *r, const char *text, size_t bytes);
+char *rows_put_time(char *to, const struct rows *r, uint64_t ns);
 
 /* Writes a markout's column, in JSON with its key. Without a value, it writes nothing. */
 char *rows_put_markout(char *to, const struct rows *r, const struct markout *of_row,

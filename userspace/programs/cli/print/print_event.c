@@ -12,6 +12,7 @@
 
 #include <pb_decode.h>
 
+#include "base/digits.h"
 #include "base/protobuf/event_known.h"
 #include "base/text.h"
 #include "cli/common/type_names.h"
@@ -64,25 +65,7 @@ static char *string_put(char *to, const char *text)
     return to + text_json_put(to, text, strlen(text));
 }
 
-/* Writes four digits at a time, because an event has three or four times of 19 digits. */
-static char *number_put(char *to, uint64_t v)
-{
-    static const char pairs[] = "00010203040506070809101112131415161718192021222324"
-                                "25262728293031323334353637383940414243444546474849"
-                                "50515253545556575859606162636465666768697071727374"
-                                "75767778798081828384858687888990919293949596979899";
-    const unsigned low = (unsigned)(v % 10000);
-
-    if (v < 10)
-        return char_put(to, (char)('0' + v));
-    if (v < 100)
-        return mempcpy(to, pairs + 2 * v, 2);
-    if (v < 10000)
-        to = number_put(to, low / 100);
-    else
-        to = mempcpy(number_put(to, v / 10000), pairs + 2 * (low / 100), 2);
-    return mempcpy(to, pairs + 2 * (low % 100), 2);
-}
+static char *number_put(char *to, uint64_t v) { return digits_put_scaled(to, v, 0); }
 
 static char *enum_put(char *to, const struct form_field *f, unsigned value)
 {
@@ -320,7 +303,7 @@ static void decimal_print(FILE *out, bool negative, uint64_t v, uint32_t scale)
 
 static void price_print(FILE *out, int64_t v, uint32_t scale)
 {
-    decimal_print(out, v < 0, v < 0 ? 0 - (uint64_t)v : (uint64_t)v, scale);
+    decimal_print(out, v < 0, magnitude(v), scale);
 }
 
 void event_print_id(FILE *out, const uint8_t *id, size_t bytes)

@@ -428,8 +428,8 @@ static int end_rows(struct export *x, int added, const struct markout *markouts,
                                 ? export_markouts_put(x->batch, x->chosen, markouts, n)
                                 : 0;
 
-    if (added < 0 || of_markouts < 0)
-        return MIN(added, of_markouts);
+    if (added < 0)
+        return added;
     added = MAX(added, of_markouts);
     if (added > 0 && !x->options.has_decimals)
         return refuse_rounding(x);

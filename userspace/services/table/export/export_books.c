@@ -61,14 +61,10 @@ static char *put_cell(char *to, const struct rows *r, const struct book_out *b, 
                       uint32_t row, bool is_aligned)
 {
     const struct level *l = row < b->levels[side_of(c)] ? &b->level[side_of(c)][row] : NULL;
-    const char *quote = rows_are_json(r) ? "\"" : "";
 
     switch (book_columns[c].type) {
     case COLUMN_TIME:
-        if (r->columns.times == TIME_FORM_MS)
-            return text_uint64_put(to, b->time_ns / NS_PER_MS);
-        text_time_put(to = stpcpy(to, quote), b->time_ns);
-        return stpcpy(to + TEXT_TIME_BYTES, quote);
+        return rows_put_time(to, r, b->time_ns);
     case COLUMN_TEXT:
         return put_name(to, r, text_of(b, c), is_aligned);
     case COLUMN_INT:

@@ -3,8 +3,7 @@
  */
 #include "table/export/export_markouts.h"
 
-#include <errno.h>
-
+#include "base/clock.h"
 #include "table/columns/column_value.h"
 #include "table/columns/event_batch.h"
 
@@ -38,65 +37,34 @@ struct column export_markouts_column(const struct rows_columns *chosen, unsigned
                             .id = ID_FIRST + (int32_t)number };
 }
 
-/* The markouts of one offset, in some rows. */
-struct putting {
-    struct column_vector *vector;
-    uint32_t row, rows;
-    const struct markout *first;
-    unsigned step;
-};
-
-static void put_times(struct putting p, uint64_t unit_ns)
-{
-    int64_t *to = (int64_t *)p.vector->values + p.row;
-
-    for (uint32_t i = 0; i < p.rows; i++) {
-        to[i] = MAX((int64_t)(p.first[i * p.step].time_ns / unit_ns), 0); /* they end in 2262 */
-        if (to[i] == 0)
-            column_set_null(p.vector, p.row + i);
-    }
-}
-
-static void put_decimals(struct putting p, enum markout_value value, unsigned decimals,
-                         bool *is_rounded)
-{
-    const struct column_divisor by = column_divisor_of(DECIMAL_SCALE_MAX - decimals);
-    __int128 *to = (__int128 *)p.vector->values + p.row;
-    bool is_mid_rounded;
-
-    for (uint32_t i = 0; i < p.rows; i++) {
-        __int128 number;
-
-        to[i] = 0;
-        if (markout_decimal(&p.first[i * p.step], value, &number))
-            to[i] = column_divided(number, &by,
-                                   value == MARKOUT_MID ? &is_mid_rounded : &is_rounded[i]);
-        else
-            column_set_null(p.vector, p.row + i);
-    }
-}
-
 int export_markouts_put(struct column_batch *b, const struct rows_columns *chosen,
                         const struct markout *markouts, uint32_t n)
 {
-    bool is_rounded[EVENT_BATCH_VECTOR_ROWS] = { false };
+    const struct column_divisor by = column_divisor_of(DECIMAL_SCALE_MAX - b->schema.decimals);
+    const uint32_t first = b->rows - n, step = chosen->offsets;
+    bool is_rounded[EVENT_BATCH_VECTOR_ROWS] = { false }, is_mid_rounded;
     int rounded = 0;
 
     assert(n <= EVENT_BATCH_VECTOR_ROWS && n <= b->rows);
-    for (unsigned i = 0; i < chosen->n; i++) {
-        const struct markout_column c = chosen->markout[i];
-        const struct putting p = { &b->vector[i], b->rows - n, n, markouts + c.offset,
-                                   chosen->offsets };
+    for (unsigned column = 0; column < chosen->n; column++) {
+        const struct markout_column c = chosen->markout[column];
+        const uint64_t unit_ns = c.value == MARKOUT_TIME && !b->schema.nanoseconds ? NS_PER_US : 1;
+        const struct markout *m = &markouts[c.offset];
+        struct column_vector *v = &b->vector[column];
 
-        if (c.value == MARKOUT_NONE)
-            continue;
-        if (!column_make_room(p.vector, p.row, n))
-            return -ENOMEM;
-        if (c.value >= MARKOUT_TIME)
-            put_times(p, c.value == MARKOUT_TIME && !b->schema.nanoseconds ? 1000 : 1);
-        else
-            put_decimals(p, c.value, b->schema.decimals, is_rounded);
-        p.vector->length += n;
+        for (uint32_t i = 0; c.value >= MARKOUT_TIME && i < n; i++) {
+            const int64_t time = (int64_t)(m[i * step].time_ns / unit_ns); /* it ends in 2262 */
+
+            if (time > 0)
+                column_put_long(v, first + i, time);
+        }
+        for (uint32_t i = 0; c.value != MARKOUT_NONE && c.value < MARKOUT_TIME && i < n; i++) {
+            bool *inexact = c.value == MARKOUT_MID ? &is_mid_rounded : &is_rounded[i];
+            __int128 number;
+
+            if (markout_decimal(&m[i * step], c.value, &number))
+                column_put_decimal(v, first + i, column_divided(number, &by, inexact));
+        }
     }
     for (uint32_t i = 0; i < n; i++)
         rounded += is_rounded[i];

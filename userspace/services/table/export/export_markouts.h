@@ -16,7 +16,7 @@ const char *export_markouts_name(enum markout_value value, bool is_text);
 struct column export_markouts_column(const struct rows_columns *chosen, unsigned number);
 
 /* Fills the columns of markouts in the batch's last n rows. A mid is rounded as that of bars is.
- * Returns how many rows have another rounded value, or -ENOMEM. */
+ * Returns how many rows have another rounded value. */
 int export_markouts_put(struct column_batch *b, const struct rows_columns *chosen,
                         const struct markout *markouts, uint32_t n);
 
