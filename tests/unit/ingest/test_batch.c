@@ -288,6 +288,25 @@ static void every_stage_is_timed_and_counted(void **state)
         assert_true(l->ledger.stage_ns[i] > 0);
 }
 
+static void lone_events_are_all_counted_but_only_traced_ones_are_all_timed(void **state)
+{
+    struct line *l = *state;
+    unsigned timed[2] = { 0 };
+
+    for (unsigned i = 0; i < 2 * 34; i++) {
+        const uint64_t before_ns = l->ledger.stage_ns[STAGE_DECODE];
+
+        l->stages.is_traced = i >= 34;
+        make(l, 0, (struct sample){ .type = 1 });
+        assert_int_equal(stages_run(&l->stages, l->ev, 1), 1);
+        timed[l->stages.is_traced] += l->ledger.stage_ns[STAGE_DECODE] > before_ns;
+    }
+    assert_int_equal(timed[false], 2);
+    assert_int_equal(timed[true], 34);
+    for (unsigned i = 0; i < STAGE_N; i++)
+        assert_int_equal(l->ledger.stage_events[i], 2 * 34);
+}
+
 static void a_stage_that_only_waited_for_the_processor_goes_on(void **state)
 {
     const uint64_t limit_ns = 5 * NS_PER_MS;
@@ -324,6 +343,7 @@ int main(void)
         TEST(the_ledger_balances_whatever_comes),
         TEST(a_stage_is_in_time_until_its_limit),
         TEST(every_stage_is_timed_and_counted),
+        TEST(lone_events_are_all_counted_but_only_traced_ones_are_all_timed),
         TEST(a_stage_that_only_waited_for_the_processor_goes_on),
     };
 

@@ -439,20 +439,29 @@ static ssize_t written(bool ok, const pb_ostream_t *s)
     return ok ? (ssize_t)s->bytes_written : -ENOBUFS;
 }
 
-/* `more` bytes follow the body and belong to it. */
+/* `more` bytes follow the body and belong to it. The body is written once, behind the shortest
+ * head, and is moved if it needs a longer one. */
 static ssize_t frame_put(uint8_t *buf, size_t buf_bytes, uint32_t kind, body_fn body,
                          const void *arg, uint32_t more)
 {
-    pb_ostream_t s = ostream(NULL, 0);
-    uint64_t body_bytes;
-    bool ok = body(&s, arg);
+    constexpr size_t head_min = 3; /* the frame's length, its kind, and the body's length */
+    const bool has_room = buf != NULL && buf_bytes >= head_min;
+    pb_ostream_t s = has_room ? ostream(buf + head_min, buf_bytes - head_min) : ostream(NULL, 0);
+    const bool ok = body(&s, arg);
+    const uint64_t body_bytes = (uint64_t)s.bytes_written + more;
+    const uint64_t length = 1 + wire_varint_bytes(body_bytes) + body_bytes;
+    const size_t head = wire_varint_bytes(length) + length - body_bytes;
 
-    assert(ok); /* a string without an end, or bytes beyond their bound: the caller's mistake */
-    body_bytes = (uint64_t)s.bytes_written + more;
-    s = ostream(buf, buf_bytes);
-    ok = pb_encode_varint(&s, 1 + wire_varint_bytes(body_bytes) + body_bytes) &&
-         pb_encode_tag(&s, PB_WT_STRING, kind) && pb_encode_varint(&s, body_bytes) && body(&s, arg);
-    return written(ok, &s);
+    /* A string without an end, or bytes beyond their bound, are the caller's mistake. */
+    assert(ok || body(&(pb_ostream_t)PB_OSTREAM_SIZING, arg));
+    if (buf != NULL && (!ok || head + s.bytes_written > buf_bytes))
+        return -ENOBUFS;
+    if (buf != NULL && head > head_min)
+        memmove(buf + head, buf + head_min, s.bytes_written);
+    if (buf != NULL)
+        wire_put_varint(wire_put_varint(wire_put_varint(buf, length), kind << 3 | WIRE_LENGTH),
+                        body_bytes);
+    return written(true, &s) + (ssize_t)head;
 }
 
 /* proto3 leaves zeros out. */
@@ -650,6 +659,7 @@ static bool receipt_body(pb_ostream_t *s, const void *arg)
     uint8_t *at = fields;
 
     static_assert(sizeof number / sizeof number[0] <= 16, "each tag is one byte");
+#pragma GCC unroll 16
     for (uint32_t i = 1; i < sizeof number / sizeof number[0]; i++)
         at = wire_put_number(at, i, number[i]);
     if (!pb_write(s, fields, (size_t)(at - fields)))

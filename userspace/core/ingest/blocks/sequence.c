@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "base/protobuf/short_text.h"
 #include "base/protobuf/wire.h"
 #include "base/report.h"
 #include "cluster/log/block_lean.h"
@@ -84,19 +85,23 @@ static uint64_t time_of(const struct worker *w, struct slice event)
     return d.timestamp_ns;
 }
 
+/* Is this the name that begins at r->producer[at]? */
+static inline bool is_name_at(const struct block_range *r, size_t at, struct slice name)
+{
+    return at + name.bytes < sizeof r->producer && r->producer[at + name.bytes] == '\0' &&
+           short_equal((const uint8_t *)r->producer + at, name.data, name.bytes);
+}
+
 /* The newest range of the batch's producer in b, or NULL. Clients may share a name. */
 static struct block_range *newest_range(struct block *b, const struct numbered *batch)
 {
-    const struct slice producer = batch->producer;
-
     for (uint32_t i = b->ranges; i-- > 0;) {
         struct block_range *r = &b->range[i];
 
         if ((r->flags ^ batch->flags) & RANGE_CLIENT ||
             ((r->flags & RANGE_CLIENT) && (batch->first > r->last + 1 || batch->number < r->first)))
             continue;
-        if (r->producer[producer.bytes] == '\0' &&
-            memcmp(r->producer, producer.data, producer.bytes) == 0)
+        if (is_name_at(r, 0, batch->producer))
             return r;
     }
     return NULL;
@@ -119,23 +124,21 @@ static struct block_range *add_range(struct worker *w, struct block *b,
     return r;
 }
 
-/* Adds the source of a valid event to r. Returns the bytes of the event up to the source's end. */
-static size_t list_source(struct block_range *r, const uint8_t *event, uint32_t bytes)
+/* Adds the source of a valid event to those of r, which begin at r->producer[at]. Returns the bytes
+ * of the event up to the source's end. */
+static size_t list_source(struct block_range *r, size_t at, const uint8_t *event, uint32_t bytes)
 {
     struct wire in = wire_init(event, bytes);
     struct slice source = { 0 };
-    const char *last = r->producer;
     uint32_t number;
     unsigned type;
 
     while (wire_tag(&in, &number, &type) && number != sluice_v1_Event_source_tag)
         (void)wire_skip(&in, type);
     (void)wire_bytes(&in, &source.data, &source.bytes);
-    for (const char *name; (name = gaps_next_source(r, last)) != NULL; last = name)
-        if (strlen(name) == source.bytes && memcmp(name, source.data, source.bytes) == 0)
+    for (; at < GAPS_PRODUCER_MAX && r->producer[at] != '\0'; at += strlen(r->producer + at) + 1)
+        if (is_name_at(r, at, source))
             return bytes - wire_left(&in);
-    const size_t at = (size_t)(last - r->producer) + strlen(last) + 1;
-
     if (source.bytes == 0 || at + source.bytes > GAPS_PRODUCER_MAX ||
         memchr(source.data, 0, source.bytes) != NULL)
         r->flags |= RANGE_MORE_SOURCES;
@@ -145,7 +148,8 @@ static size_t list_source(struct block_range *r, const uint8_t *event, uint32_t 
 }
 
 /* For the events of b from `first` on. Most begin like the one before, up to the source's end. */
-static void list_sources(struct block_range *r, const struct block *b, uint32_t first)
+static void list_sources(struct block_range *r, struct slice producer, const struct block *b,
+                         uint32_t first)
 {
     unsigned __int128 head, known = 1, mask = 0;
 
@@ -153,7 +157,8 @@ static void list_sources(struct block_range *r, const struct block *b, uint32_t 
         memcpy(&head, block_payload(b) + d->offset, sizeof head); /* the buffer is longer */
         if ((head & mask) == known)
             continue;
-        const size_t bytes = list_source(r, block_payload(b) + d->offset, d->bytes);
+        const size_t bytes =
+            list_source(r, producer.bytes + 1, block_payload(b) + d->offset, d->bytes);
 
         mask = bytes < sizeof head ? ((unsigned __int128)1 << 8 * bytes) - 1 : 0;
         known = mask != 0 ? head & mask : 1;
@@ -246,11 +251,12 @@ static void admit_with_ids(struct worker *w, const struct numbered *batch, uint3
 struct numbered sequence_of_client(struct worker *w, const struct connection *c, uint64_t request)
 {
     const struct client_run *run = &c->run;
-    const struct slice name = { (const uint8_t *)run->producer, (uint32_t)strlen(run->producer) };
+    const struct settings *s = &w->stages.admission->settings;
+    const struct slice name = { (const uint8_t *)run->producer, run->producer_bytes };
 
     if (run->number == 0 || w->wc.feed_producers == NULL || !lists_sources(w) ||
-        settings_tracking(&w->stages.admission->settings, name.data, name.bytes) ==
-            SETTINGS_UNTRACKED)
+        (s->gaps_producers[0] != '\0' &&
+         settings_tracking(s, name.data, name.bytes) == SETTINGS_UNTRACKED))
         return (struct numbered){ .number = 0 };
     const uint64_t age_ms = run->stored == 0 ? (w->now_ns - run->greeted_ns) / NS_PER_MS : 0;
 
@@ -300,7 +306,7 @@ static void admit_of_client(struct worker *w, const struct numbered *batch, uint
         r->earliest_ns = MIN(r->earliest_ns ?: UINT64_MAX, d->timestamp_ns);
         r->latest_ns = MAX(r->latest_ns, d->timestamp_ns);
     }
-    list_sources(r, b, q->first);
+    list_sources(r, batch->producer, b, q->first);
 }
 
 /* --- numbered batches ------------------------------------------------------------------------- */
@@ -340,5 +346,5 @@ void sequence_admit_tracked(struct worker *w, const struct numbered *batch, uint
     if (r == NULL)
         atomic_fetch_add_explicit(&w->range_queue->unreported, 1, memory_order_relaxed);
     else if (lists_sources(w))
-        list_sources(r, b, events);
+        list_sources(r, batch->producer, b, events);
 }

@@ -27,6 +27,7 @@ int tracer_open(struct worker *w)
     t->sample = w->config->trace.sample;
     t->last = &t->waiting;
     w->tracer = t;
+    w->stages.is_traced = true;
     return 0;
 }
 

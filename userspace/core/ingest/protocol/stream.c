@@ -167,9 +167,9 @@ static int take_hello(struct worker *w, struct connection *c, const struct frame
     c->copies = hello.copies && is_operator;
     c->reads = hello.reads;
     c->held_wanted = hello.held_wanted;
-    c->run = (struct client_run){ hello.run, hello.stored, w->now_ns, "unnamed" };
-    if (hello.producer[0] != '\0')
-        strcpy(c->run.producer, hello.producer);
+    c->run = (struct client_run){ hello.run, hello.stored, w->now_ns, "", 0 };
+    strcpy(c->run.producer, hello.producer[0] != '\0' ? hello.producer : "unnamed");
+    c->run.producer_bytes = (uint8_t)strlen(c->run.producer);
     c->state = CONN_OPEN;
     return send_welcome(w, c, &hello);
 }

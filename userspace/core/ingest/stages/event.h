@@ -94,6 +94,8 @@ struct stages {
     uint64_t stage_start_ns;             /* monotonic: when the running stage began */
     uint64_t over_start_ns, over_cpu_ns; /* stages.c: the stage that is over its limit */
     uint8_t over_stage;
+    bool is_traced;       /* every run is timed ... */
+    uint32_t lone_runs;   /* ... or else only a sample of those with one event */
     uint64_t now_unix_ns; /* of this run */
     uint8_t hash_key[HASH_KEY_BYTES];
     uint16_t node;

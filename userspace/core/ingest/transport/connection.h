@@ -84,6 +84,7 @@ struct connection {
         uint64_t number, stored; /* as in the Hello; receipts raise `stored` */
         uint64_t greeted_ns;
         char producer[65];
+        uint8_t producer_bytes;
     } run;
 };
 

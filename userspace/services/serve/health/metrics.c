@@ -503,7 +503,8 @@ static void put_stages(struct writer *w, const sluice_v1_LedgerResponse *l)
     family(w, COUNTER, "stage_events", "Events that have entered a stage of the workers.");
     for (pb_size_t i = 0; i < l->stages_count; i++)
         sample(w, "stage", l->stages[i].name, l->stages[i].events);
-    family(w, COUNTER, "stage_seconds", "Time that the workers have spent in a stage.");
+    family(w, COUNTER, "stage_seconds",
+           "Time that the workers have spent in a stage. For lone events, it is sampled.");
     for (pb_size_t i = 0; i < l->stages_count; i++)
         sample_seconds(w, "stage", l->stages[i].name, l->stages[i].ns);
 }
