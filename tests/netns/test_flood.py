@@ -256,7 +256,12 @@ def test_no_block():
         with thread_halted(node, "sluice-cluster"):
             wait_until(waits, "there is no block")
             idle(node, "it waits for a block,")
+            for _ in range(3):  # each count continues the one before
+                waits()
+                wait_until(lambda: sum(by_class(node.xdp(), k)[0] for k in ("taken", "waiting")) == sent,
+                           "every datagram is taken or waits")
         a = node.seen(sent)
+        expect_equal(by_class(node.xdp(), "waiting"), [0] * 4, "waiting at the end")
         expect_equal((committed(a), drops(a)), (sent, {}), "committed and drops")
 
 

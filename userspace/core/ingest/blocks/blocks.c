@@ -402,10 +402,10 @@ void admit_flush(struct worker *w)
     separate_late(w, first);
 }
 
-void admit_single(struct worker *w, struct slice event, bool decided)
+void admit_single(struct worker *w, struct slice event)
 {
     w->blocks->run_bytes += event.bytes + ASSIGNED_ID_ROOM;
-    if (run_add(w, event, REQUEST_NONE, 0, decided) == EVENTS_RUN_MAX)
+    if (run_add(w, event, REQUEST_NONE, 0, true) == EVENTS_RUN_MAX)
         admit_flush(w);
 }
 

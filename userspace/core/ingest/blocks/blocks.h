@@ -64,8 +64,9 @@ enum admit admit_request(struct worker *w, uint32_t n, uint32_t event_bytes, boo
 /* After ADMIT_OK: runs slices[0..n) for the request, which may be NULL. */
 void admit_events(struct worker *w, const struct slice *slices, uint32_t n,
                   const struct block_request *request);
-/* After ADMIT_OK for one event that nobody waits for; it runs with the next ones. */
-void admit_single(struct worker *w, struct slice event, bool decided);
+/* After ADMIT_OK for a datagram of one event, which has passed the policy, and for which nobody
+ * waits. It runs with the next ones. */
+void admit_single(struct worker *w, struct slice event);
 void admit_flush(struct worker *w);
 /* A request that is refused as a whole still gets its receipt in order. */
 void admit_refused(struct worker *w, const struct block_request *request, unsigned reason);

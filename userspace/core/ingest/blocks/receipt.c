@@ -109,7 +109,7 @@ void receipt_send(struct worker *w, const struct block_request *q, const uint8_t
 
 void receipt_note(struct worker *w, const struct block_request *q, const struct receipt *r)
 {
-    const struct origin from = { connection_of(w, q), q->peer.sin6_addr };
+    const struct origin from = { q->peer.sin6_addr, connection_of(w, q) };
 
     if (q->transport == TRANSPORT_TCP && from.connection == NULL)
         return;

@@ -67,8 +67,8 @@ struct tracer;
 
 /* The sender of events. */
 struct origin {
-    const struct connection *connection; /* NULL: they came in a datagram ... */
-    struct in6_addr ip;                  /* ... from this address */
+    struct in6_addr ip;                  /* of a datagram */
+    const struct connection *connection; /* NULL: they came in a datagram */
 };
 
 struct worker {

@@ -51,7 +51,6 @@ struct held_copy {
     uint64_t arrival_ns;
     struct sockaddr_in6 peer;
     uint16_t bytes;
-    bool decided;
 };
 
 struct arbiter {
@@ -117,8 +116,7 @@ static bool hold(struct arbiter *a, const struct feed_datagram *f)
                              .hash = f->hash,
                              .arrival_ns = d->arrival_ns,
                              .peer = { .sin6_family = AF_INET6, .sin6_addr = *datagram_sender(d) },
-                             .bytes = (uint16_t)d->bytes.bytes,
-                             .decided = d->decided };
+                             .bytes = (uint16_t)d->bytes.bytes };
     memcpy(c + 1, d->bytes.data, d->bytes.bytes);
     a->tail += bytes;
     return true;
@@ -156,8 +154,7 @@ bool arbiter_next_held(struct worker *w, struct feed_datagram *ret)
             *ret = (struct feed_datagram){
                 .datagram = { .bytes = { (const uint8_t *)(c + 1), c->bytes },
                               .peer = &c->peer,
-                              .arrival_ns = c->arrival_ns,
-                              .decided = c->decided },
+                              .arrival_ns = c->arrival_ns },
                 .hash = c->hash,
                 .arrival.ref = c->ref,
                 .is_held = true,

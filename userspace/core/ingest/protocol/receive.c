@@ -169,7 +169,7 @@ static enum admit serve_event(struct worker *w, const struct datagram *d)
     }
     deliver(w);
     begin_sender(w, d, 1);
-    admit_single(w, d->bytes, d->decided);
+    admit_single(w, d->bytes);
     return ADMIT_OK;
 }
 
@@ -202,7 +202,7 @@ static uint32_t admit_feed(struct worker *w, const struct feed_datagram *f,
     w->stages.feed_hash = walk->seq != 0 || !f->arrival.is_repeat ? &f->hash : NULL;
     begin_sender(w, d, walk->events);
     if (d->bytes.data[0] == 0x08)
-        admit_single(w, d->bytes, d->decided);
+        admit_single(w, d->bytes);
     else
         sequence_admit(w, batch, walk->events, NULL);
     admit_flush(w);

@@ -79,18 +79,21 @@ uint16_t endpoint_port(int fd)
     return ntohs(((struct sockaddr_in6 *)&a)->sin6_port);
 }
 
-void endpoint_map_ipv4(struct sockaddr_in6 *peer)
+/* The address is stored as one vector, because a load of it would wait for smaller stores. */
+void endpoint_map_ipv4(struct sockaddr_in6 *ret, const void *name)
 {
-    struct sockaddr_in6 mapped = { .sin6_family = AF_INET6 };
     struct sockaddr_in v4;
 
-    if (peer->sin6_family != AF_INET)
+    memcpy(&v4, name, sizeof v4);
+    const uint32_t ip
+        __attribute__((vector_size(16))) = { 0, 0, htonl(0xffff), v4.sin_addr.s_addr };
+
+    if (v4.sin_family != AF_INET) {
+        memmove(ret, name, sizeof *ret);
         return;
-    memcpy(&v4, peer, sizeof v4);
-    mapped.sin6_port = v4.sin_port;
-    mapped.sin6_addr.s6_addr[10] = mapped.sin6_addr.s6_addr[11] = 0xff;
-    memcpy(mapped.sin6_addr.s6_addr + 12, &v4.sin_addr, 4);
-    *peer = mapped;
+    }
+    *ret = (struct sockaddr_in6){ .sin6_family = AF_INET6, .sin6_port = v4.sin_port };
+    memcpy(&ret->sin6_addr, &ip, sizeof ip);
 }
 
 bool endpoint_peer(int fd, struct in6_addr *ret)
@@ -100,7 +103,7 @@ bool endpoint_peer(int fd, struct in6_addr *ret)
 
     if (getpeername(fd, (struct sockaddr *)&peer, &bytes) < 0)
         return false;
-    endpoint_map_ipv4(&peer);
+    endpoint_map_ipv4(&peer, &peer);
     *ret = peer.sin6_addr;
     return true;
 }

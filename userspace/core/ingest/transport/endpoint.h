@@ -26,8 +26,8 @@ static inline bool listener_is_any(const struct in6_addr *ip)
 int endpoint_bind(struct worker *w, const struct in6_addr *ip, int type, uint16_t port,
                   char error[256]);
 uint16_t endpoint_port(int fd);
-/* Converts a peer's address. IPv4 becomes a mapped address. */
-void endpoint_map_ipv4(struct sockaddr_in6 *peer);
+/* Copies a peer's address, which may be at ret already. IPv4 becomes a mapped address. */
+void endpoint_map_ipv4(struct sockaddr_in6 *ret, const void *name);
 /* The address at the other end of a connection, converted in the same way. */
 bool endpoint_peer(int fd, struct in6_addr *ret);
 

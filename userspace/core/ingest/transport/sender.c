@@ -158,7 +158,8 @@ void sender_begin(struct worker *w, struct connection *c, uint32_t n)
 
 void sender_begin_datagram(struct worker *w, const struct in6_addr *ip, uint32_t n)
 {
-    w->origin = (struct origin){ NULL, *ip };
+    w->origin.ip = *ip;
+    w->origin.connection = NULL;
     if (w->auth != NULL)
         begin(w, auth_entry(w->auth, NULL, ip), n);
 }

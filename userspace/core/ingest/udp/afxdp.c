@@ -43,7 +43,7 @@
 #define JOINED_BYTES     (256u * 1024u)
 #define PACKET_BYTES_MAX 4096u /* the program redirects no longer one */
 #define PEEKED_MAX       64u
-#define FETCH_AHEAD      4u
+#define FETCH_AHEAD      12u
 #define FETCH_LINE       64u
 /* Bytes to fetch of each frame. The processor fetches the following ones itself, because they are
  * read in order. */
@@ -64,6 +64,8 @@ struct class_ring {
     struct xsk_ring_cons rx;
     uint32_t at, peeked; /* descriptors that were looked at and are still waiting */
     uint32_t done;       /* descriptors to give back to the ring at the end of the turn */
+    uint32_t counted_to; /* afxdp_count_waiting() has looked at the descriptors before this one */
+    uint32_t counted;    /* the packets among them that still wait */
     bool armed, broken;
     uint64_t took_ns, look_ns;        /* time of the last datagram taken; no poll before look_ns */
     uint64_t full_seen, dropped_seen; /* the kernel's counters so far */
@@ -347,6 +349,7 @@ static void ring_done(struct afxdp *q, struct class_ring *r)
     uint64_t mask = q->shape.small ? XSK_UNALIGNED_BUF_ADDR_MASK : ~(uint64_t)(q->shape.stride - 1);
 
     assert(r->peeked >= q->parts && q->free_n + q->parts <= q->shape.frames);
+    r->counted -= r->counted > 0;
     for (uint32_t i = 0; i < q->parts; i++)
         q->free[q->free_n++] = xsk_ring_cons__rx_desc(&r->rx, r->at++)->addr & mask;
     r->peeked -= q->parts;
@@ -386,7 +389,7 @@ static void fetch_ahead(const struct afxdp *q, const struct class_ring *r)
     const struct xdp_desc *d;
     const uint8_t *frame;
 
-    if (r->peeked <= FETCH_AHEAD)
+    if (r->rx.cached_prod - r->at <= FETCH_AHEAD)
         return;
     d = xsk_ring_cons__rx_desc(&r->rx, r->at + FETCH_AHEAD);
     frame = data_of(q, d);
@@ -438,7 +441,6 @@ static bool ring_first(struct worker *w, struct afxdp *q, unsigned class, struct
             .packet = &q->packet,
             .arrival_ns = arrival_of(w, stamp_read(frame.data)),
             .ifindex = q->port->ifindex,
-            .decided = q->packet.payload_bytes > 0 && q->packet.udp[8] == 0x08,
         };
         if (q->verify && !checksum_ok(&q->packet, q->unfinished))
             why = DROP_CHECKSUM;
@@ -672,16 +674,20 @@ static uint32_t descriptors_waiting(const struct class_ring *r)
     return __atomic_load_n(r->rx.producer, __ATOMIC_ACQUIRE) - *r->rx.consumer - r->done;
 }
 
+/* Looks at each descriptor once, however often a backlog is counted. */
 uint64_t afxdp_count_waiting(const struct worker *w, unsigned class)
 {
     uint64_t n = 0;
 
     for (uint32_t q = 0; q < w->rings->n; q++) {
-        const struct class_ring *r = &w->rings->at[q].ring[class];
-        uint32_t first = *r->rx.consumer + r->done;
+        struct class_ring *r = &w->rings->at[q].ring[class];
+        const uint32_t first = *r->rx.consumer + r->done, end = first + descriptors_waiting(r);
 
-        for (uint32_t i = descriptors_waiting(r); i > 0; i--)
-            n += !continues(xsk_ring_cons__rx_desc(&r->rx, first + i - 1));
+        if (r->counted == 0)
+            r->counted_to = first;
+        for (; r->counted_to != end; r->counted_to++)
+            r->counted += !continues(xsk_ring_cons__rx_desc(&r->rx, r->counted_to));
+        n += r->counted;
     }
     return n;
 }

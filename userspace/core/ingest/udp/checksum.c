@@ -11,7 +11,6 @@
 
 #include <arpa/inet.h>
 #include <stdint.h>
-#include <string.h>
 
 static uint64_t add(uint64_t sum, uint64_t v)
 {
@@ -19,16 +18,11 @@ static uint64_t add(uint64_t sum, uint64_t v)
     return sum + (sum < v);
 }
 
-static uint64_t load(const uint8_t *p)
-{
-    uint64_t v;
-
-    memcpy(&v, p, sizeof v);
-    return v;
-}
+static uint64_t load(const uint8_t *p) { return LOAD_RAW(uint64_t, p); }
 
 /* Uses four sums at a time, because an addition with carry has to wait for the one before it. */
-static uint64_t sum_of(uint64_t sum, const uint8_t *p, size_t bytes)
+__attribute__((always_inline)) static inline uint64_t sum_of(uint64_t sum, const uint8_t *p,
+                                                             size_t bytes)
 {
     uint64_t a = 0, b = 0, c = 0, v = 0;
 
@@ -41,8 +35,9 @@ static uint64_t sum_of(uint64_t sum, const uint8_t *p, size_t bytes)
     sum = add(add(sum, a), add(b, c));
     for (; bytes >= sizeof v; p += sizeof v, bytes -= sizeof v)
         sum = add(sum, load(p));
-    memcpy(&v, p, bytes);
-    return add(sum, v);
+    for (; bytes >= 2; p += 2, bytes -= 2)
+        v += LOAD_RAW(uint16_t, p);
+    return add(sum, v + (bytes > 0 ? *p : 0));
 }
 
 static uint16_t fold(uint64_t sum)

@@ -34,7 +34,7 @@ static void note_refusal(struct worker *w, enum datagram_drop reason, const stru
         d->packet != NULL ? (struct slice){ d->packet->udp + 8, d->packet->payload_bytes }
                           : d->bytes;
 
-    refused_from(w, &(struct origin){ NULL, *datagram_sender(d) },
+    refused_from(w, &(struct origin){ .ip = *datagram_sender(d) },
                  (struct refusal){ .reason = datagram_drop_name(reason),
                                    .data = payload.data,
                                    .bytes = payload.bytes });

@@ -21,7 +21,6 @@ struct datagram {
     const struct packet *packet;     /* from a ring: its headers */
     uint64_t arrival_ns;             /* Unix time at which the kernel or the XDP program saw it */
     uint32_t socket, ifindex;
-    bool decided; /* the policy was already applied to its event */
 };
 
 /* The oldest waiting datagram of the sockets, or of the rings: it is the first one of its class. */

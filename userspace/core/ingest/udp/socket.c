@@ -51,6 +51,10 @@
 #endif
 
 #define HEADER_BYTES sizeof(struct netio_datagram)
+/* Buffers begin at different places in their pages, or all small datagrams would compete for the
+ * same few sets of the CPU's caches. An Ethernet frame's payload still ends in the first page. */
+#define SHIFTS      8u
+#define SHIFT_BYTES 320u
 
 /* For a socket on every address: finds the address that the datagram was sent to, because that one
  * has to answer. */
@@ -90,11 +94,12 @@ static int socket_options(struct worker *w, uint32_t at)
 static int memory_open(struct worker *w)
 {
     struct udp *u = w->udp;
-    size_t payload = u->gro ? UDP_GRO_BYTES : w->config->ingest.udp.datagram_bytes_max;
+    const size_t payload = u->gro ? UDP_GRO_BYTES : w->config->ingest.udp.datagram_bytes_max;
+    const size_t each = roundup((SHIFTS - 1) * SHIFT_BYTES + HEADER_BYTES + payload, 4096);
 
     u->buffers = w->config->ingest.udp.buffers;
     u->low_water = u->buffers / 8 + 1;
-    if (reserve_open(&u->memory, (HEADER_BYTES + payload + 4095) & ~(size_t)4095, u->buffers) < 0)
+    if (reserve_open(&u->memory, each, u->buffers) < 0)
         return -ENOMEM;
     u->buffer = calloc(u->buffers, sizeof *u->buffer);
     u->free = calloc(u->buffers, sizeof *u->free);
@@ -190,7 +195,7 @@ void udp_set_line(struct worker *w, uint32_t line, int fd)
 
 static uint8_t *buffer_at(const struct udp *u, uint32_t b)
 {
-    return u->memory.at + b * u->memory.each;
+    return u->memory.at + b * u->memory.each + b % SHIFTS * SHIFT_BYTES;
 }
 
 void udp_provide(struct worker *w)
@@ -207,7 +212,8 @@ void udp_provide(struct worker *w)
             u->low_water = (uint32_t)u->memory.open / 8 + 1;
             break;
         }
-        netio_provide(w->io, NETIO_POOL_DATAGRAMS, buffer_at(u, b), (uint32_t)u->memory.each, b);
+        netio_provide(w->io, NETIO_POOL_DATAGRAMS, buffer_at(u, b),
+                      (uint32_t)u->memory.each - (SHIFTS - 1) * SHIFT_BYTES, b);
         u->published++;
     }
 }
@@ -328,20 +334,8 @@ static uint32_t buffer_parse(struct worker *w, uint32_t at, uint32_t b, uint32_t
     }
     if (slot->arrival_ns < u->arrival_ns_min && u->arrival_ns_min <= w->now_unix_ns)
         slot->arrival_ns = u->arrival_ns_min;
-    memcpy(&slot->peer, d->name, sizeof slot->peer);
-    endpoint_map_ipv4(&slot->peer);
+    endpoint_map_ipv4(&slot->peer, d->name);
     return d->flags;
-}
-
-static struct slice segment_of(const struct udp *u, uint32_t b, uint32_t i)
-{
-    const struct udp_buffer *slot = &u->buffer[b];
-    uint32_t from = i * slot->segment_bytes, bytes = slot->bytes - from;
-
-    return (struct slice){
-        .data = buffer_at(u, b) + HEADER_BYTES + from,
-        .bytes = bytes < slot->segment_bytes ? bytes : slot->segment_bytes,
-    };
 }
 
 static void node_add(struct udp *u, uint32_t b, unsigned class, uint32_t segment)
@@ -365,30 +359,34 @@ static void node_add(struct udp *u, uint32_t b, unsigned class, uint32_t segment
     slot->nodes++;
 }
 
-static inline struct datagram datagram_of(const struct udp *u, uint32_t b, uint32_t segment)
+/* Sets one member after the other. GCC would build a whole struct on the stack first, and its wide
+ * loads from there wait for the narrow stores. */
+static inline void datagram_of(const struct udp *u, uint32_t b, uint32_t segment,
+                               struct datagram *ret)
 {
-    struct slice s = segment_of(u, b, segment);
+    const struct udp_buffer *slot = &u->buffer[b];
+    const uint32_t from = segment * slot->segment_bytes;
 
-    return (struct datagram){
-        .bytes = s,
-        .peer = &u->buffer[b].peer,
-        .local = &u->buffer[b].local,
-        .arrival_ns = u->buffer[b].arrival_ns,
-        .socket = u->buffer[b].socket,
-        .decided = s.bytes > 0 && s.data[0] == 0x08,
-    };
+    ret->bytes.data = buffer_at(u, b) + HEADER_BYTES + from;
+    ret->bytes.bytes = MIN(slot->bytes - from, slot->segment_bytes);
+    ret->peer = &slot->peer;
+    ret->local = &slot->local;
+    ret->packet = NULL;
+    ret->arrival_ns = slot->arrival_ns;
+    ret->socket = slot->socket;
+    ret->ifindex = 0;
 }
 
 static void sort(struct worker *w, uint32_t b, uint32_t segments)
 {
     const struct udp *u = w->udp;
     struct source_verdict source;
+    struct datagram d;
     unsigned class;
 
     datagram_source(w, &u->buffer[b].peer.sin6_addr, &source);
     for (uint32_t i = 0; i < segments; i++) {
-        struct datagram d = datagram_of(u, b, i);
-
+        datagram_of(u, b, i, &d);
         if (i >= UDP_SEGMENTS_MAX)
             datagram_discard(w, DROP_NO_BUFFER, &d);
         else if (datagram_judge(w, &d, &source, &class))
@@ -399,9 +397,10 @@ static void sort(struct worker *w, uint32_t b, uint32_t segments)
 /* Drops a whole buffer. All datagrams in it count under the same reason. */
 static void drop_all(struct worker *w, enum datagram_drop reason, uint32_t b, uint32_t segments)
 {
-    for (uint32_t i = 0; i < segments; i++) {
-        struct datagram d = datagram_of(w->udp, b, i);
+    struct datagram d;
 
+    for (uint32_t i = 0; i < segments; i++) {
+        datagram_of(w->udp, b, i, &d);
         datagram_discard(w, reason, &d);
     }
 }
@@ -505,7 +504,7 @@ bool udp_next(struct worker *w, unsigned class, struct datagram *ret)
 
     if (!flood_allows(w->flood, class) || !queue_first(w->udp, class, &b, &segment))
         return false;
-    *ret = datagram_of(w->udp, b, segment);
+    datagram_of(w->udp, b, segment, ret);
     return true;
 }
 
@@ -557,7 +556,7 @@ static void drop_first(struct worker *w, unsigned class, enum datagram_drop reas
 
     if (!queue_first(w->udp, class, &b, &segment))
         return;
-    d = datagram_of(w->udp, b, segment);
+    datagram_of(w->udp, b, segment, &d);
     datagram_discard(w, reason, &d);
     queue_take(w->udp, class, b, segment);
 }
