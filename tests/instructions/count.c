@@ -24,9 +24,11 @@
 #include "cli/generate/generate.h"
 #include "cli/print/event_line.h"
 #include "cluster/read/pack_segments.h"
+#include "cluster/wire/peer_frame.h"
 #include "net/frame.h"
 #include "schema/schemas.h"
 #include "store/event_out.h"
+#include "store/gaps/feed_producers.h"
 #include "store/state/apply.h"
 #include "query/index/make.h"
 #include "query/index/stripes.h"
@@ -48,9 +50,11 @@ enum part { NOTHING, WORKER, ADMISSION, STORE, INDEXER, TREE, PACKER, PRINTER };
 
 static enum part counted;
 static thread_local bool counting;
-static uint64_t now_ns = NS_PER_S, sha256_bytes, last_index, next_id, decided, accepted, sends;
+static uint64_t now_ns = NS_PER_S, sha256_bytes, last_index, next_id, decided, accepted, sends,
+                ranges;
 static struct cluster_app app;
 static struct store *store;
+static struct feed_producers feed_producers;
 
 static void check(bool ok, const char *what)
 {
@@ -143,6 +147,7 @@ static void admit(struct block *b)
     }
     work(ADMISSION, false);
     decided += b->events;
+    ranges += b->ranges;
     accepted += (uint32_t)left;
 }
 
@@ -175,7 +180,7 @@ static void turn_until(uint64_t events)
 
 /* --- the clients ------------------------------------------------------------------------------ */
 
-static int stream, http[CONNECTIONS];
+static int stream, tracked, http[CONNECTIONS];
 
 static uint64_t next_time_ns(void) { return SAMPLE_TIME_NS + next_id * NS_PER_US; }
 
@@ -258,37 +263,45 @@ static void send_all(int fd, const uint8_t *data, size_t bytes)
 
 static void connect_all(void)
 {
+    const sluice_v1_Hello with_run = { .protocol = 1, .producer = "count", .run = 1ull << 40 };
     uint8_t hello[256];
 
     (void)rig_tcp(&http_rig, false);
     stream = fake_ring_accept();
+    (void)rig_tcp(&http_rig, false);
+    tracked = fake_ring_accept();
     for (unsigned i = 0; i < CONNECTIONS; i++) {
         (void)http_connect();
         http[i] = fake_ring_accept();
     }
     turn();
     send_all(stream, hello, rig_hello(hello, 1, NULL));
+    send_all(tracked, hello, (size_t)frame_put_hello(hello, sizeof hello, &with_run));
     turn_until(0);
 }
 
-/* A round sends events, and returns their number. */
-static uint64_t round_of_frames(void)
+static uint64_t send_frames(int fd, unsigned n, unsigned events)
 {
     static uint8_t batch[BATCH_EVENTS * (FRAME_EVENT_HEAD_MAX + EVENT_BYTES)], frames[1 << 19];
     size_t bytes = 0;
 
-    for (unsigned f = 0; f < ROUND_FRAMES; f++) {
+    for (unsigned f = 0; f < n; f++) {
         size_t at = 0;
 
-        for (unsigned i = 0; i < BATCH_EVENTS; i++) {
+        for (unsigned i = 0; i < events; i++) {
             at += (size_t)frame_put_event_head(batch + at, sizeof batch - at, EVENT_BYTES);
             at += own_type != 0 ? message_make(batch + at) : trade_make(batch + at);
         }
         bytes += rig_batch_frame(frames + bytes, sizeof frames - bytes, next_id, batch, at);
     }
-    send_all(stream, frames, bytes);
-    return ROUND_FRAMES * BATCH_EVENTS;
+    send_all(fd, frames, bytes);
+    return n * events;
 }
+
+/* A round sends events, and returns their number. */
+static uint64_t round_of_frames(void) { return send_frames(stream, ROUND_FRAMES, BATCH_EVENTS); }
+static uint64_t round_of_singles(void) { return send_frames(stream, 256, 1); }
+static uint64_t round_of_tracked_singles(void) { return send_frames(tracked, 256, 1); }
 
 static uint64_t round_of_datagrams(void)
 {
@@ -482,6 +495,7 @@ int main(int argc, char **argv)
     rig_set(&http_rig, "type.flat", "64");
     rig_set(&http_rig, "type.nested", "65");
     check(schemas_publish(schemas, sizeof schemas - 1) == 0, "no schemas");
+    http_rig.feed_producers = &feed_producers;
     http_listen();
     store_begin(argv[1]);
     CALLGRIND_START_INSTRUMENTATION;
@@ -501,6 +515,11 @@ int main(int argc, char **argv)
     count_rounds("worker_tcp_flat_message", WORKER, round_of_frames, 4, false);
     own_type = 65;
     count_rounds("worker_tcp_nested_message", WORKER, round_of_frames, 4, false);
+    own_type = 0;
+    count_rounds("worker_tcp_single", WORKER, round_of_singles, 4, false);
+    http_rig.cluster.link.common.writes = PEER_VERSION_CRASHES;
+    count_rounds("worker_tcp_tracked_single", WORKER, round_of_tracked_singles, 4, false);
+    check(ranges > 0, "the client is not tracked");
     count_index(log);
     count_tree(log);
     count_pack(log);
