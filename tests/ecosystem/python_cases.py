@@ -29,7 +29,7 @@ import pyarrow.parquet as pq
 
 import sluice
 import varied_events
-from sluice import _columns, _protobuf as pb
+from sluice import _columns, _doubts, _frames, _protobuf as pb, _rows
 
 NOW = (time.time_ns() // 10 ** 9 // 3600 - 1) * 3600 * 10 ** 9
 warnings.simplefilter("error")
@@ -134,6 +134,62 @@ def columns_agree_with_rows():
     assert True in reasons and len(reasons) > 20
 
 
+def awkward_table(luck):
+    """Few different rows, so that many are equal. Some have ids, need the general path, or are invalid."""
+    def cells(*pool):
+        return luck.choices(pool[:luck.randint(1, len(pool))], k=n)
+    n, ticks = luck.choice([1, 2, 49, 51, 400, 400]), luck.choice([1, 5, 100, 10 ** 6])
+    times = sorted(NOW + luck.randrange(ticks) for _ in range(n))
+    is_quote = cells(*luck.sample([False, True], 2))
+    columns = {"time": luck.choice([times, times, times[::-1], luck.sample(times, n)]),
+               "symbol": cells("A", "Ö" * 70, "7203.0", None), "type": [("trade", "quote")[q] for q in is_quote]}
+    prices = cells(*luck.choice([(1.5, 187.49, 0.0, 1e19), (Decimal("1.50"), Decimal("70000.01"))]))
+    for name, column in ("price", prices), ("size", cells(1, 0, 2 ** 40)):
+        columns[name] = [None if q else cell for q, cell in zip(is_quote, column)]
+        columns["bid_" + name] = [cell if q else None for q, cell in zip(is_quote, column)]
+    more = {"id": cells(None, None, "7", "hex:00", "?" * 20, "1.2E+11"), "source": cells(None, "other"),
+            "conditions": cells("", "@ F", "x" * 20000), "sequence": cells(None, 300), "region": cells("EU", None),
+            "attributes.a": cells("E+11", None), "venue_timestamp": cells(None, NOW), "extra": cells(None, "{}")}
+    return pa.table(columns | {name: more[name] for name in luck.sample(sorted(more), 2)})
+
+
+def ids_agree_with_rows():
+    """Tables get the bytes, ids, refusals, doubts and direction that their rows get one by one."""
+    def outcome(calls, parts, salt, suffix):
+        rows = []
+        for items in calls:
+            rules = _rows.Rules({"source": "s"}, {}, "keep", None, False, id_suffix=suffix, parts=parts)
+            rules.salt = salt
+            try:
+                checked = _doubts.checked_chunks(items, rules, lambda chunk: None)
+            except sluice.DataError as e:
+                return str(e)
+            chunks = list(checked.chunks)
+            rows += [checked.is_newest_first, [row for chunk in chunks for row in zip(chunk.rows, chunk.events)],
+                     [row for chunk in chunks for row in chunk.invalid], len(rules.recent)]
+            if parts:
+                parts.add(rules.older, rules.recent)
+        return rows
+
+    seen = set()
+    for luck in map(random.Random, range(250)):
+        table, distance, has_parts = awkward_table(luck), luck.choice([1, 7, 60, 1 << 18]), luck.random() < 0.2
+        halves = [table[:len(table) // 3], table[len(table) // 3:]]
+        calls = [[half] for half in halves] if has_parts else [luck.choice([[table], [pl.from_arrow(table)]])]
+        given = luck.choice([b"", b"salt"]), luck.choice([b"", b"~2"])
+        with (mock.patch.multiple(_frames, ID_DISTANCE=distance, SLICE_ROWS=50),
+              mock.patch.object(_rows, "ID_DISTANCE", distance), mock.patch.object(sluice._input, "CHUNK_EVENTS", 50),
+              mock.patch.object(_doubts, "HELD_BYTES_MAX", luck.choice([0, 1 << 30]))):
+            fast = outcome(calls, sluice.Parts() if has_parts else None, *given)
+            slow = outcome([each.to_pylist() for each in (halves if has_parts else [table])],
+                           sluice.Parts() if has_parts else None, *given)
+        assert fast == slow, table
+        seen |= {"doubt"} if isinstance(fast, str) else {fast[0], *(refusal.reason for refusal in fast[2])} | {
+            "numbered" for _, event in fast[1] if re.search(b"[0-9a-f]{20}-1[0-9]", event)}
+    assert seen == {"doubt", False, True, "INVALID", "PLACEHOLDER", "numbered"}, seen
+    assert _rows.Rules({}, {}, "keep", None, False).id_of(b"abc") == b"508c5e8c327c14e2e1a7"  # RFC 7693, appendix B
+
+
 def replaced_frames():
     """A frame gets its generation, its ranges and the doubt about hidden bars as its rows would."""
     frame = trades(4).assign(source=["gen-a", "gen-b"] * 2, id=["x", None, None, None])
@@ -168,9 +224,8 @@ def doubtful_frames():
             asyncio.run(client.send_async(table, **common, **first))
         assert client.send(table[-9:], **common, **second).accepted == len(stored(common["source"])) == 9
     # Bars are all read first. More than fit into memory are encoded again, with the same ids.
-    sluice._doubts.HELD_CHUNKS_MAX, before = 1, sluice._doubts.HELD_CHUNKS_MAX
-    assert client.send(bars, source="twice").accepted == n
-    sluice._doubts.HELD_CHUNKS_MAX = before
+    with mock.patch.object(_doubts, "HELD_BYTES_MAX", 1 << 20):
+        assert client.send(bars, source="twice").accepted == n
     assert client.send(bars, source="twice").duplicates == n
     holes = trades(3).assign(symbol=['="001"', "'002", "B"], price=[1, 2, 0], size=[1, 1, 0])
     assert client.send(holes, source="placeholders") == sluice.SendResult(accepted=2, skipped=1)
@@ -366,7 +421,8 @@ def large_file():
             peak.append(pa.total_allocated_bytes() - before)
             return super().write(text)
     sluice._progress.DELAY_S = sluice._progress.PERIOD_S = 0
-    with contextlib.redirect_stderr(Watch()) as shown, sluice.Client(addresses, **options, progress=True) as watched:
+    with (contextlib.redirect_stderr(Watch()) as shown, sluice.Client(addresses, **options, progress=True) as watched,
+          mock.patch.object(_doubts, "HELD_BYTES_MAX", size // 8)):
         assert watched.send("large.parquet", source="large").accepted == 600_000
     assert "sent 600,000 of 600,000 rows" in shown.getvalue() and max(peak) < size / 2, (max(peak), size)
 

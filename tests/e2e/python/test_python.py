@@ -425,6 +425,22 @@ def test_second_pass(monkeypatch):
         client.send(type("Once", (), {"__iter__": lambda _: rows})(), source="once")
 
 
+def test_reversed_rows_are_resent_oldest_first(monkeypatch):
+    from sluice._send import Sender
+    take = Sender.take
+
+    def lose_all_once(sender, fields):
+        monkeypatch.setattr(Sender, "take", take)
+        sender.lose_connection("a test")
+        sender.pause()
+        firsts = [batch.rows[0] for batch in sender.waiting]
+        assert len(firsts) > 1 and firsts == sorted(firsts, reverse=True)
+    monkeypatch.setattr(Sender, "take", lose_all_once)
+    rows = [row | {"time": NOW + n // 2} for n, row in enumerate(trades(3000))]
+    client.send(rows[::-1], source="reversed")
+    assert Sender.take is take and ids(stored("reversed")) == list(range(3000))
+
+
 def test_cancel():
     """a task that waits for events leaves the event loop free, and can be cancelled without losing one"""
     async def run():

@@ -3,6 +3,7 @@
 The rules for single rows are in _rows.py. Those here need several rows, so they apply only to tables and lists, which
 can be read twice. An entry of `rename` that keeps a column's name confirms its reading.
 """
+import collections
 import contextlib
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -18,7 +19,7 @@ from ._messages import plain_name
 from ._order import Order, place_of, samples_of
 from ._rows import ATTRIBUTE, Chunk, Rules, is_copy
 
-HELD_CHUNKS_MAX = 32  # a longer call is encoded a second time
+HELD_BYTES_MAX = 256 << 20  # of events; a longer call is encoded a second time
 DECODED_MAX, SNAPSHOTS_MIN, ENOUGH = 8192, 4, 16  # for Prices
 UNREADABLE = ValueError, TypeError, LookupError, AttributeError, ArithmeticError  # the node will refuse such an event
 MINUTE_NS, DAY_NS = 60 * 10 ** 9, 86400 * 10 ** 9
@@ -163,9 +164,9 @@ class Prices:
                             "be snapshots of a day and no bars: send each day's last row" + CONFIRM.format("open"))
 
 
-def check_ids(chunk: Chunk, rules: Rules) -> None:
-    """Only the few events with a text like E+11 are decoded."""
-    if b"E+" not in b"".join(chunk.events) or is_copy(rules.used):
+def check_ids(chunk: Chunk, data: bytes, rules: Rules) -> None:
+    """Only the few events with a text like E+11 are decoded. `data` has all events."""
+    if not re.search(rb"E\+\d\d", data) or is_copy(rules.used):
         return
     for field in filter(re.compile(rb"\dE\+\d\d").search, chunk.events):
         try:
@@ -226,28 +227,40 @@ class Checked(NamedTuple):
     is_newest_first: bool  # so they are to be sent as reversed_chunks()
 
 
-def checked_chunks(items: Sequence[Any], rules: Rules, on_chunk: Callable[[Chunk], None]) -> Checked:
-    """Encodes all rows, and raises DataError for a doubt."""
+def checked_chunks(items: Sequence[Any], rules: Rules, on_chunk: Callable[[Chunk], None],
+                   may_defer: bool = True) -> Checked:
+    """Encodes all rows, and raises DataError for a doubt.
+
+    Computed ids take most of the time, and only Order may need them. So tables get those beyond their first chunk
+    later, while the node stores earlier rows.
+    """
     def encode() -> Iterator[Chunk]:
         return chunks((piece_of(item, rules) for item in items), rules)
 
     note_columns(items, rules)
+    rules.has_only_tables = not any(map(is_event, items))
     evidence, prices, order = Evidence(rules), Prices(), Order()
-    held: list[Chunk] = []
+    held, size = collections.deque[Chunk](), 0
     for chunk in encode():
         if doubt := doubt_of(rules):
             raise DataError(doubt)
-        check_ids(chunk, rules)
+        check_ids(chunk, data := pb.joined(chunk.events), rules)
         evidence.add(chunk)
         prices.add(chunk)
         order.add(chunk.events)
         on_chunk(chunk)
-        if len(held) <= HELD_CHUNKS_MAX:
-            held.append(chunk)
+        size, rules.defers_ids = size + len(data), may_defer and rules.has_only_tables
+        if size <= HELD_BYTES_MAX:
+            held.append(chunk._replace(events=()) if chunk.with_ids else chunk)
+    rules.defers_ids = False
     evidence.judge()
     prices.judge(rules)
     check_columns(items, rules)
-    if len(held) <= HELD_CHUNKS_MAX:
-        return Checked(held, order.judge())
+    if size <= HELD_BYTES_MAX and not order.lacks_ids:
+        taken = (held.popleft() for _ in range(len(held)))
+        return Checked((chunk.with_ids() if chunk.with_ids else chunk for chunk in taken), order.judge())
+    held.clear()
     rules.rewind()
+    if order.lacks_ids and may_defer:
+        return checked_chunks(items, rules, lambda chunk: None, False)
     return Checked(encode(), order.judge())

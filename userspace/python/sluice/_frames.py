@@ -1,13 +1,18 @@
 """Turns DataFrames, Arrow data and Parquet files into events, a whole column at a time.
 
-Each field becomes an array with its bytes for each row, and Arrow joins them. A row that is unusual or invalid is
+Each field becomes parts with its bytes for each row, and Arrow joins them. A row that is unusual or invalid is
 left to _rows.py, which has the rules and the messages.
 """
+import array
+import binascii
+import bisect
 import contextlib
+import functools
+import hashlib
 import itertools
 import os
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
 import numpy as np
@@ -15,13 +20,18 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from . import _protobuf as pb, _rows as rows, _values as values
-from ._errors import DataError
+from ._errors import DataError, Refusal
 from ._event import DETAILS, KINDS, TYPE_NAMES, Named, with_name
 from ._hidden import BAR_HEAD
+from ._parts import ID_DISTANCE
+from ._spans import Spans, time_and_symbol
 from ._tables import decimal_words
 
 Array = Any  # of Arrow or of numpy
 Slice = dict[str, Array]  # by the names of members; an array of numpy has Python's objects
+# Some bytes of each row: `bytes` that all rows have, or an array of Arrow with one cell for each row, or with two, of
+# which the second is padding.
+Part = Any
 SLICE_ROWS = 16384
 DISTINCT_MAX = 256
 TENS = 10 ** np.arange(values.SCALE_MAX + 1, dtype=np.int64)
@@ -164,38 +174,78 @@ def plain(column: Array, member: str, rules: rows.Rules) -> Array:
 
 # --- protobuf, for all rows at once ----------------------------------------------------------------------------------
 
-def binary(cells: Array, lengths: Array) -> Array:
+def binary(offsets: Array, data: Any) -> Array:
+    return pa.Array.from_buffers(pa.binary(), len(offsets) - 1, [None, pa.py_buffer(offsets), pa.py_buffer(data)])
+
+
+def offsets_of(cells: Array) -> Array:
+    return np.frombuffer(cells.buffers()[1], np.int32, len(cells) + 1, 4 * cells.offset)
+
+
+def padded(cells: Array, lengths: Array) -> Part:
     """The first bytes of each row of a matrix."""
-    offsets = np.zeros(len(cells) + 1, np.int32)
-    np.cumsum(lengths, out=offsets[1:])
-    data = cells[np.arange(cells.shape[1], dtype=np.uint8) < lengths[:, None]]
-    return pa.Array.from_buffers(pa.binary(), len(cells), [None, pa.py_buffer(offsets), pa.py_buffer(data)])
+    offsets = np.empty(2 * len(cells) + 1, np.int32)
+    offsets[::2] = np.arange(0, cells.size + 1, cells.shape[1], np.int32)
+    np.add(offsets[:-1:2], lengths, out=offsets[1::2])
+    return binary(offsets, cells)
 
 
-def varints(tag: int, numbers: Array, with_zeros: bool = False) -> Array:
+def varints(tag: int, numbers: Array, with_zeros: bool = False) -> Part:
     rest = numbers.astype(np.uint64)
-    cells = np.full((len(rest), 1 + len(pb.varint(int(rest.max())))), tag, np.uint8)
-    lengths = ((rest != 0) | with_zeros).astype(np.uint8) * 2
-    for at in range(1, cells.shape[1]):
+    longest = bytes([tag]) + pb.varint(most := int(rest.max()))
+    if most == int(rest.min()):
+        return longest if most or with_zeros else b""
+    cells = np.full((len(rest), len(longest)), tag, np.uint8)
+    lengths = ((rest != 0) | with_zeros).view(np.uint8) * 2
+    for at in range(1, len(longest)):
         more = (rest > 127).view(np.uint8)
-        cells[:, at] = rest.astype(np.uint8) | more << 7
+        cells[:, at] = rest.astype(np.uint8) | more * 128
         lengths += more
         rest >>= np.uint64(7)
-    return binary(cells, lengths)
+    return padded(cells, lengths)
 
 
-def fixed(field: int, numbers: Array) -> Array:
-    cells = np.full((len(numbers), 9), field << 3 | 1, np.uint8)
-    cells[:, 1:] = numbers.astype("<u8").view(np.uint8).reshape(-1, 8)
-    return binary(cells, (numbers != 0).astype(np.uint8) * 9)
+def fixed(field: int, numbers: Array) -> Part:
+    cells = np.empty(len(numbers), [("tag", "u1"), ("number", "<u8")])
+    cells["tag"], cells["number"] = field << 3 | 1, numbers
+    return padded(cells.view(np.uint8).reshape(-1, 9), (numbers != 0).view(np.uint8) * 9)
 
 
-def join(*parts: Array) -> Array:
-    return pc.binary_join_element_wise(*parts, b"")
+def lengths_of(n: int, *parts: Part) -> Array:
+    total = np.full(n, sum(len(part) for part in parts if isinstance(part, bytes)), np.int32)
+    for offsets, step in ((offsets_of(part), len(part) // n) for part in parts if not isinstance(part, bytes)):
+        total += offsets[1::step] - offsets[:-1:step]
+    return total
 
 
-def delimited(field: int, data: Array, with_empty: bool = False) -> Array:
-    return join(varints(field << 3 | 2, pc.binary_length(data).to_numpy(), with_empty), data)
+def delimited(n: int, field: int, *parts: Part, with_empty: bool = False) -> list[Part]:
+    return [varints(field << 3 | 2, lengths_of(n, *parts), with_empty), *parts]
+
+
+@functools.lru_cache(8)
+def places_of(n: int, *cells: int) -> Array:
+    """Row by row, the places of its cells in parts that have so many cells, and follow each other."""
+    starts = itertools.accumulate(cells, initial=0)
+    return np.stack([np.arange(n, dtype=np.int32) * (size // n) + at for size, at in zip(cells, starts)], 1).ravel()
+
+
+def join(n: int, *parts: Part) -> Array:
+    """An array with a cell for each row. One `take` needs half the time of Arrow's binary_join_element_wise."""
+    arrays: list[Array] = []
+    for is_same, group in itertools.groupby(filter(len, parts), lambda part: isinstance(part, bytes)):
+        arrays += [pa.array([b"".join(group)], pa.binary())] if is_same else group
+    if len(arrays) < 2 and not (arrays and len(arrays[0]) > n):
+        return arrays[0] if arrays and len(arrays[0]) == n else pa.repeat(arrays[0][0] if arrays else b"", n)
+    taken = pc.take(pa.concat_arrays(arrays), places_of(n, *map(len, arrays)), boundscheck=False)
+    return binary(offsets_of(taken)[::len(arrays)].copy(), taken.buffers()[2])
+
+
+def joined(n: int, *parts: Part) -> Part:
+    return b"".join(parts) if all(isinstance(part, bytes) for part in parts) else join(n, *parts)
+
+
+def distinct(part: Part) -> list[bytes]:
+    return [part] if isinstance(part, bytes) else list(pc.unique(part).to_pylist())
 
 
 def mask(condition: Array) -> Array:
@@ -210,7 +260,8 @@ class Columns:
         self.columns = {name: column for name, column in columns.items() if column.null_count < n}
 
     def has(self, name: str) -> Array:
-        return mask(self.columns[name].is_valid()) if name in self.columns else np.zeros(self.n, bool)
+        column = self.columns.get(name)
+        return np.full(self.n, name in self.columns) if not (column and column.null_count) else mask(column.is_valid())
 
     def each(self, name: str, read: Callable[[Any], Any], missing: Any, kind: Any) -> Array:
         """Calls `read` once for each distinct value."""
@@ -229,17 +280,16 @@ class Columns:
         self.unusual |= mask(out.is_null())
         return pc.fill_null(out, pa.scalar(missing, kind))
 
-    def texts(self, name: str, read: Callable[[Any], bytes] = values.text) -> Array:
-        column = self.columns.get(name)
-        if column is not None and pa.types.is_integer(column.type):
-            column = column.cast(pa.string())
-        if column is None or column.type != pa.string() or (
-                name == "id" and pc.any(pc.match_substring_regex(column, "^(hex|text|base64):")).as_py()):
-            out = self.each(name, read, b"", pa.binary())
+    def texts(self, name: str, read: Callable[[Any], bytes] = values.text) -> Part:
+        column, default = self.columns.get(name), values.text(self.rules.defaults.get(name) or "")
+        if column is None:
+            return default
+        if pa.types.is_integer(column.type) or (column.type == pa.string() and not (
+                name == "id" and pc.any(pc.match_substring_regex(column, "^(hex|text|base64):")).as_py())):
+            out = pc.fill_null(column.cast(pa.string()).cast(pa.binary()), b"")
         else:
-            out = pc.fill_null(column.cast(pa.binary()), b"")
-        default = self.rules.defaults.get(name)
-        return pc.if_else(pc.equal(out, b""), values.text(default), out) if default else out
+            out = self.each(name, read, b"", pa.binary())
+        return pc.if_else(pc.equal(out, b""), default, out) if default else out
 
     def integers(self, name: str, least: int, read: Callable[[Any], int]) -> Array:
         column = self.columns.get(name)
@@ -274,11 +324,11 @@ class Columns:
             return pairs[::2], pairs[1::2]
         for zeros in 16, 8, 4, 2, 1:
             fewer = digits // TENS[zeros]
-            strip = (scale >= zeros) & (fewer * TENS[zeros] == digits)
-            digits, scale = np.where(strip, fewer, digits), scale - strip * zeros
+            if (strip := (scale >= zeros) & (fewer * TENS[zeros] == digits)).any():
+                digits, scale = fewer if strip.all() else np.where(strip, fewer, digits), scale - strip * zeros
         return digits, scale
 
-    def detail(self, kind: str) -> Array:
+    def detail(self, kind: str) -> list[Part]:
         names = DETAILS[kind].names
         numbers = {name: self.scaled(name) for name in names if KINDS.get(name) in ("price", "size")}
         scale = {of: np.max([n[1] for name, n in numbers.items() if KINDS[name] == of], 0) for of in ("price", "size")}
@@ -310,12 +360,12 @@ class Columns:
             elif of == "side":
                 parts.append(varints(field << 3, self.each(name, rows.side, 0, pa.int64()).to_numpy()))
             else:
-                parts.append(delimited(field, self.texts(name)))
-        return delimited(DETAILS[kind].field, join(*parts), True)
+                parts += delimited(self.n, field, self.texts(name))
+        return delimited(self.n, DETAILS[kind].field, *parts, with_empty=True)
 
-    def details(self, types: Array) -> Array:
-        out = pa.repeat(pa.scalar(b""), self.n)
-        for number in np.unique(types):
+    def details(self, types: Array) -> list[Part]:
+        out = join(self.n)
+        for number in types[:1] if types.min() == types.max() else np.unique(types):
             chosen = types == number
             if TYPE_NAMES.get(number) not in ("trade", "quote", "bar"):
                 self.unusual |= chosen
@@ -324,9 +374,9 @@ class Columns:
             else:
                 which = pa.array(chosen)
                 part = Columns({name: c.filter(which) for name, c in self.columns.items()}, chosen.sum(), self.rules)
-                out = pc.replace_with_mask(out, which, part.detail(TYPE_NAMES[number]))
+                out = pc.replace_with_mask(out, which, join(part.n, *part.detail(TYPE_NAMES[number])))
                 self.unusual[chosen] |= part.unusual
-        return out
+        return [out]
 
     def attributes(self, prefix: str) -> Iterator[Array]:
         for name in sorted(name for name in self.columns if name.startswith(prefix)):
@@ -334,7 +384,7 @@ class Columns:
             self.unusual |= self.has(rows.ATTRIBUTE + key) & self.has(rows.APART + key)
             yield self.each(name, lambda value: rows.attribute(key, value), b"", pa.binary())
 
-    def encode(self) -> list[Array]:
+    def encode(self) -> list[Part]:
         """As rows.encode()."""
         def type_number(name: Any) -> int:
             return rows.type_number(values.text(name).decode(), self.rules.own_types)
@@ -342,7 +392,7 @@ class Columns:
         default = self.rules.default_type(self.columns)
         types = self.each("type", type_number, type_number(default or 0), pa.int64()).to_numpy()
         source, times = self.texts("source"), self.times("time_ns")
-        self.unusual |= (times == 0) | mask(pc.equal(source, b""))
+        self.unusual |= (times == 0) | (lengths_of(self.n, source) == 0)
         for name in "time_ns", "venue_timestamp_ns":
             if rows.ROUGH + name in self.columns:
                 apart = self.times(name).astype(np.int64) - self.times(rows.ROUGH + name).astype(np.int64)
@@ -350,16 +400,26 @@ class Columns:
         for name in self.columns.keys() & RARE:
             column = self.columns[name]
             self.unusual |= mask(column if column.type == pa.bool_() else column.is_valid())
-        symbol = self.texts("symbol")
-        if any(re.match(values.SPREADSHEET_SYMBOL.encode(), one) for one in pc.unique(symbol).to_pylist()):
+        symbol = join(self.n, self.texts("symbol"))
+        self.symbols = distinct(symbol)
+        if any(map(re.compile(values.SPREADSHEET_SYMBOL.encode()).match, self.symbols)):
             symbol = pc.if_else(self.has("ingestion_id"), symbol,
                                 pc.replace_substring_regex(symbol, values.SPREADSHEET_SYMBOL, r"\1\2\3"))
+            self.symbols = distinct(symbol)
         if self.rules.needs_symbol:
-            self.unusual |= mask(pc.equal(symbol, b"")) & ~self.has("ingestion_id")
+            self.unusual |= (lengths_of(self.n, symbol) == 0) & ~self.has("ingestion_id")
         self.symbol, self.time_ns = symbol, times
-        rest = join(fixed(4, times), delimited(5, symbol), self.details(types), *self.attributes(rows.ATTRIBUTE))
-        return [join(varints(1 << 3, types), delimited(2, source)), self.texts("id", rows.id_bytes), rest,
-                join(pa.repeat(pa.scalar(b""), self.n), *self.attributes(rows.APART))]
+        return [joined(self.n, varints(1 << 3, types), *delimited(self.n, 2, source)), self.texts("id", rows.id_bytes),
+                join(self.n, fixed(4, times), *delimited(self.n, 5, symbol), *self.details(types),
+                     *self.attributes(rows.ATTRIBUTE)), joined(self.n, *self.attributes(rows.APART))]
+
+    def add_spans(self, head: Part, spans: Spans) -> None:
+        """Of the usual rows."""
+        for one in distinct(head):
+            own = ~self.unusual if isinstance(head, bytes) else ~self.unusual & mask(pc.equal(head, one))
+            if len(times := self.time_ns[own]):
+                symbols = self.symbols if len(times) == self.n else distinct(self.symbol.filter(pa.array(own)))
+                spans.add(one, symbols, int(times.min()), int(times.max()))
 
 
 def check_zone_applies(given: Slice, rules: rows.Rules) -> None:
@@ -417,12 +477,10 @@ def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
     for column in objects.values():
         columns.unusual |= [cell is not None for cell in column]
     if rules.spans:
-        for one in pc.unique(parts[0].filter(pa.array(~columns.unusual))).to_pylist():
-            own = mask(pc.equal(parts[0], one)) & ~columns.unusual
-            times = columns.time_ns[own]
-            symbols = pc.unique(columns.symbol.filter(pa.array(own))).to_pylist()
-            rules.spans.add(one, symbols, int(times.min()), int(times.max()))
-    numbers, invalid = np.arange(first_row, first_row + columns.n), []
+        columns.add_spans(parts[0], rules.spans)
+    numbers: Sequence[int] = range(first_row, first_row + columns.n)
+    invalid, usual = [], columns.time_ns[~columns.unusual]
+    times = [int(usual.min()), int(usual.max())] if len(usual) else []
     own_types: dict[int, str] = {}  # by the row's number
     if columns.unusual.any():
         encoded: list[tuple[bytes | None, ...]] = []
@@ -430,7 +488,7 @@ def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
         cells = {name: column.filter(unusual).to_pylist() for name, column in arrays.items()
                  if name in columns.columns or name in rows.TELLTALES}
         cells |= {name: column[columns.unusual] for name, column in objects.items()}
-        for at, number in enumerate(numbers[columns.unusual].tolist()):
+        for at, number in enumerate((first_row + np.flatnonzero(columns.unusual)).tolist()):
             try:
                 event: rows.Encoded | str = rows.encode({name: column[at] for name, column in cells.items()}, rules)
             except ValueError as e:
@@ -439,28 +497,114 @@ def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
                 invalid.append(rows.refusal_of(number, event))
             elif isinstance(event.head, Named):
                 own_types[number] = event.head.type_name
-            if rules.spans and not isinstance(event, str):
-                rules.spans.add_row(event.head, event.rest)
+            if not isinstance(event, str):
+                times.append(time_and_symbol(event.rest)[0])
+                if rules.spans:
+                    rules.spans.add_row(event.head, event.rest)
             encoded.append((None,) * len(parts) if isinstance(event, str) else event)
-        parts = [pc.replace_with_mask(part, unusual, pa.array(slow, pa.binary()))
+        parts = [pc.replace_with_mask(join(columns.n, part), unusual, pa.array(slow, pa.binary()))
                  for part, slow in zip(parts, zip(*encoded))]
-        numbers, parts = numbers[mask(parts[0].is_valid())], [part.drop_null() for part in parts]
-    head, ids, rest, apart = parts
-    if len(head) == 0:
+        numbers = (first_row + np.flatnonzero(mask(parts[0].is_valid()))).tolist()
+        parts = [part.drop_null() for part in parts]
+    if not numbers:
         return rows.Chunk([], [], invalid)
-    if pc.any(nameless := pc.equal(ids, b"")).as_py():
-        made = rules.ids(join(head, rest).filter(nameless).to_numpy(zero_copy_only=False).tolist())
-        ids = pc.replace_with_mask(ids, nameless, pa.array(made, pa.binary()))
-    if rules.id_suffix:
-        ids = join(ids, rules.id_suffix)
-    heads = pc.unique(head).to_pylist()
-    for one in heads:
+    for one in (heads := distinct(parts[0])):
         rules.note_head(one)
     if rules.hidden and any(one.startswith(BAR_HEAD) for one in heads):
-        rules.hidden.check(zip(numbers.tolist(), head.to_numpy(zero_copy_only=False),
-                               rest.to_numpy(zero_copy_only=False)))
-    events = delimited(1, join(head, delimited(3, ids), rest, apart)).to_numpy(zero_copy_only=False).tolist()
+        rules.hidden.check(zip(numbers, listed(join(len(numbers), parts[0])), listed(parts[2])))
+    return chunk_of(numbers, parts, (min(times), max(times)), invalid, own_types, rules, rules.defers_ids)
+
+
+def listed(cells: Array) -> Any:
+    return cells.to_numpy(zero_copy_only=False).tolist()
+
+
+class Counts:
+    """For Rules.recent and Rules.older, whose dicts would take most of a table's time. A key is 64 bits of a hash.
+
+    Each slice adds a sorted run of its new keys. Equal rows share their time, so a later slice searches only the runs
+    that reach its times, and merges those.
+    """
+
+    def __init__(self) -> None:
+        self.runs: list[tuple[Array, Array, int]] = []  # keys, their counts, and the latest time up to this run
+        self.size = 0
+
+    def __len__(self) -> int:
+        return self.size
+
+    def __contains__(self, key: bytes) -> bool:
+        """Merges nothing, because another thread may be adding a slice."""
+        wanted = np.uint64(int(key[:16], 16))
+        return any(keys[keys[:-1].searchsorted(wanted)] == wanted for keys, _, _ in self.runs[::-1])
+
+    def add(self, keys: Array, more: Array, first_ns: int) -> Array:
+        """Adds to the counts of those keys that it has. Returns all counts before that."""
+        at = bisect.bisect_left(self.runs, first_ns, key=lambda run: run[2])
+        if at == len(self.runs):
+            return np.zeros(len(keys), np.int64)
+        if at < len(self.runs) - 1:
+            known, counts = (np.concatenate([run[member] for run in self.runs[at:]]) for member in (0, 1))
+            order = np.argsort(known, kind="stable")
+            self.runs[at:] = [(known[order], counts[order], self.runs[-1][2])]
+        known, counts, _ = self.runs[at]
+        places = np.searchsorted(known[:-1], keys)
+        before = counts[places] * (found := known[places] == keys)
+        counts[places[found]] += more[found]
+        return before
+
+    def append(self, keys: Array, counts: Array, last_ns: int) -> None:
+        if len(keys):
+            self.runs.append((keys, counts, max(last_ns, self.runs[-1][2] if self.runs else 0)))
+            self.size += len(keys)
+
+
+def equal_before(keys: Array, times: tuple[int, int], rules: rows.Rules) -> Array:
+    """Numbers rows as Rules.id_of() does. Their times lie within `times`."""
+    recent, older = rules.recent, rules.older = rules.recent or Counts(), rules.older or Counts()
+    once, groups, sizes = np.unique(keys, return_inverse=True, return_counts=True)
+    equal = np.flatnonzero(sizes[groups] > 1)
+    equal, ranks = equal[np.argsort(groups[equal], kind="stable")], np.zeros(len(keys), np.int64)
+    ranks[equal] = np.arange(len(equal)) - np.searchsorted(groups[equal], groups[equal])
+    if len(recent) + len(once) >= ID_DISTANCE:  # the row that fills `recent` must be the last one
+        is_new = (ranks == 0) & (recent.add(once, 0 * sizes, times[0]) == 0)[groups]
+        for last in np.flatnonzero(is_new[:-1])[ID_DISTANCE - len(recent) - 1:]:
+            return np.concatenate([equal_before(part, times, rules) for part in np.split(keys, [last + 1])])
+    new = (counts := recent.add(once, sizes, times[0])) == 0
+    counts += older.add(once, 0 * sizes, times[0]) * new
+    recent.append(once[new], (counts + sizes)[new], times[1])
+    if len(recent) == ID_DISTANCE:
+        rules.recent, rules.older = Counts(), recent
+    return counts[groups] + ranks
+
+
+def computed_ids(contents: Array, times: tuple[int, int], rules: rows.Rules) -> Array:
+    """hashlib gets each row, because BLAKE2s in numpy is no faster. Events and Parts need the dicts of the rules."""
+    if rules.parts or not rules.has_only_tables:
+        return pa.array(map(rules.id_of, listed(contents)), pa.binary())
+    n, hashes = len(contents), map(hashlib.blake2s, listed(join(len(contents), rules.salt, contents)))
+    digests = np.frombuffer(b"".join(map(hashlib.blake2s.digest, hashes)), np.uint8).reshape(n, -1)
+    ids = binary(np.arange(n + 1, dtype=np.int32) * 2 * rows.ID_BYTES,
+                 binascii.hexlify(digests[:, :rows.ID_BYTES].tobytes()))
+    if not (numbers := equal_before(digests.view(">u8")[:, 0].astype(np.uint64), times, rules)).any():
+        return ids
+    return join(n, ids, pc.fill_null(pa.array(-numbers, mask=numbers == 0).cast(pa.string()).cast(pa.binary()), b""))
+
+
+def chunk_of(numbers: Sequence[int], parts: list[Part], times: tuple[int, int], invalid: list[Refusal],
+             own_types: dict[int, str], rules: rows.Rules, defers_ids: bool = False) -> rows.Chunk:
+    """`parts` are the members of rows.Encoded."""
+    n, (head, ids, rest, apart), with_ids = len(numbers), parts, None
+    if (nameless := lengths_of(n, ids) == 0).any():
+        if defers_ids:
+            made = rows.DEFERRED_ID
+            with_ids = functools.partial(chunk_of, numbers, parts, times, invalid, own_types, rules)
+        else:
+            contents = join(n, head, rest)
+            made = computed_ids(contents if nameless.all() else contents.filter(pa.array(nameless)), times, rules)
+        ids = made if nameless.all() else pc.replace_with_mask(ids, pa.array(nameless), join(nameless.sum(), made))
+    cells = join(n, *delimited(n, 1, head, *delimited(n, 3, ids, rules.id_suffix), rest, apart))
+    events: Sequence[bytes] = pb.Fields(cells.buffers()[2].to_pybytes(), array.array("i", offsets_of(cells).tobytes()))
     if own_types:
-        events = [with_name(event, own_types[n]) if n in own_types else event
-                  for n, event in zip(numbers.tolist(), events)]
-    return rows.Chunk(numbers.tolist(), events, invalid)
+        events = [with_name(event, own_types[at]) if at in own_types else event for at, event in zip(numbers, events)]
+    return rows.Chunk(numbers, events, invalid, with_ids)

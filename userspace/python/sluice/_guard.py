@@ -9,7 +9,7 @@ import os
 import shlex
 import struct
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timezone
 from typing import Any
 
@@ -99,7 +99,7 @@ class Guard:
                 self.is_checked = True
             yield chunk
 
-    def check(self, events: list[bytes]) -> None:
+    def check(self, events: Sequence[bytes]) -> None:
         self.source, step = source_of(events[0]), max(len(events) // SPREAD_SAMPLES, 1)
         places = sorted({*range(min(FIRST_SAMPLES, len(events))), *range(0, len(events), step)[:SPREAD_SAMPLES],
                          len(events) - 1})
@@ -154,7 +154,7 @@ class Guard:
             self.refuse(f"{self.path} was loaded before with another reading: with other arguments, by `sluice send` "
                         "or by an earlier release", others)
 
-    def refuse_copy(self, events: list[bytes]) -> None:
+    def refuse_copy(self, events: Sequence[bytes]) -> None:
         rows = [pb.fields(each)[0][1] for each in events[::len(events) // CANDIDATES + 1]
                 if source_of(each) == self.source]
         trades = [row for row in rows if row.startswith(TRADE_HEAD) and len(row) <= SAMPLE_BYTES_MAX]

@@ -8,13 +8,13 @@ import enum
 import itertools
 import pickle
 import tempfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from . import _protobuf as pb
 from ._errors import DataError
 from ._event import DETAILS
-from ._rows import Chunk
+from ._rows import DEFERRED_ID, Chunk
 
 SAMPLES, WINDOW, SETTLED_ROWS = 16, 256, 4096
 FIRST_ROWS = 64  # whose ids are compared even if their series runs forwards
@@ -130,9 +130,9 @@ def place_of(event: bytes) -> tuple[int, bytes, int]:
     return int.from_bytes(event[at + 1:at + 9], "little"), event[head:head + 2] + event[at + 11:end], end
 
 
-def samples_of(events: list[bytes]) -> list[bytes]:
+def samples_of(events: Sequence[bytes]) -> list[bytes]:
     """The first events, the last one, and some in between."""
-    return events[:SAMPLES] + events[SAMPLES:-1:len(events) // SAMPLES + 1] + events[max(SAMPLES, len(events) - 1):]
+    return [*events[:SAMPLES], *events[SAMPLES:-1:len(events) // SAMPLES + 1], *events[max(SAMPLES, len(events) - 1):]]
 
 
 def marks_of(event: bytes) -> Marks:
@@ -149,7 +149,7 @@ def marks_of(event: bytes) -> Marks:
     return Marks(ident, "trade_id" in found, found.get("sequence", 0), fields.get(DETAILS["bar"].field, b""))
 
 
-def seems_ascending(events: list[bytes]) -> bool:
+def seems_ascending(events: Sequence[bytes]) -> bool:
     times = [place_of(event)[0] for event in samples_of(events)]
     return times[0] < times[-1] and times == sorted(times)
 
@@ -164,6 +164,7 @@ class Order:
         self.tied_ids, self.timed_ids = Steps(), Steps()  # within one time; between two, where up is with the time
         self.has_far_ids = False  # within one time, two are not spelled like neighbours
         self.has_trade_ids = False
+        self.lacks_ids = False  # one that it has compared was deferred
         self.has_ties = False  # two different rows of a series share a time
         self.has_loose_ties = False  # and no sequence number orders them for bars and books
 
@@ -171,7 +172,7 @@ class Order:
         """Is it enough to read the start of each chunk? Rows that run backwards are searched for a tie."""
         return self.read > SETTLED_ROWS and (self.has_ties or self.times.all.mostly_rise())
 
-    def add(self, events: list[bytes]) -> None:
+    def add(self, events: Sequence[bytes]) -> None:
         if len(events) > FIRST_ROWS and not self.times.all.down and seems_ascending(events):
             for steps in self.times.all, self.times.in_day, self.times.trend:
                 steps.up += len(events) - FIRST_ROWS
@@ -201,6 +202,7 @@ class Order:
             (self.tied_ids if is_tie else self.timed_ids).add(0, growth)
             self.has_far_ids = self.has_far_ids or (is_tie and growth != 0 and not now.is_near(last))
             self.has_trade_ids |= now.has_trade_id
+            self.lacks_ids |= DEFERRED_ID in (last.id, now.id)
             is_tie &= not now.bar or now.bar != last.bar
             is_loose = is_tie and now.sequence == last.sequence
         self.has_ties |= is_tie

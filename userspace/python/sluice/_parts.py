@@ -12,9 +12,9 @@ class Parts:
 
     def __init__(self) -> None:
         self.calls = 0
-        self.counts: dict[str, int] = {}  # by the hashes of the rows
+        self.counts: dict[bytes, int] = {}  # by the hashes of the rows
 
-    def add(self, older: dict[str, int], recent: dict[str, int]) -> None:
+    def add(self, older: dict[bytes, int], recent: dict[bytes, int]) -> None:
         self.calls += 1
         self.counts = older  # this is the same dict, unless the call was long
         self.counts.update(recent)

@@ -3,7 +3,7 @@
 Writers leave out a field that has its default value. Readers raise ValueError for bytes that are no message.
 """
 import array
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 _BYTES = [bytes([n]) for n in range(256)]
@@ -92,8 +92,8 @@ def fields(data: bytes) -> list[tuple[int, Any]]:
     return out
 
 
-class Repeated(Sequence[bytes]):
-    """The values of a repeated field 1, without an object for each. `bounds` has each tag's offset, and the end."""
+class Fields(Sequence[bytes]):
+    """Fields with their tags, without an object for each. `bounds` has each tag's offset, and the end."""
 
     def __init__(self, data: bytes, bounds: "array.array[int]") -> None:
         self.data, self.bounds = data, bounds
@@ -102,11 +102,28 @@ class Repeated(Sequence[bytes]):
         return len(self.bounds) - 1
 
     def __getitem__(self, index: Any) -> Any:
-        chosen = range(len(self))[index]
-        if isinstance(chosen, int):
-            return self.data[read_varint(self.data, self.bounds[chosen] + 1)[1]:self.bounds[chosen + 1]]
-        assert chosen.step == 1
-        return Repeated(self.data, self.bounds[chosen.start:chosen.start + len(chosen) + 1])
+        if isinstance(chosen := range(len(self))[index], int):
+            return self.item(self.bounds[chosen], self.bounds[chosen + 1])
+        if chosen.step != 1:
+            return [self.item(self.bounds[at], self.bounds[at + 1]) for at in chosen]
+        return type(self)(self.data, self.bounds[chosen.start:chosen.start + len(chosen) + 1])
+
+    def __iter__(self) -> Iterator[bytes]:
+        return map(self.item, self.bounds, self.bounds[1:])
+
+    def item(self, begin: int, end: int) -> bytes:
+        return self.data[begin:end]
+
+
+class Repeated(Fields):
+    """The values of a repeated field 1."""
+
+    def item(self, begin: int, end: int) -> bytes:
+        return self.data[read_varint(self.data, begin + 1)[1]:end]
+
+
+def joined(given: Sequence[bytes]) -> bytes:
+    return given.data[given.bounds[0]:given.bounds[-1]] if isinstance(given, Fields) else b"".join(given)
 
 
 def fields_with_repeated(data: bytes) -> list[tuple[int, Any]]:

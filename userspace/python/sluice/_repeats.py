@@ -60,7 +60,7 @@ class Repeats:
                 self.add_bar(dict(pb.fields(pb.fields(event)[0][1])), exception)
         elif exception and not (self.is_repeat or is_resent):
             fields = dict(pb.fields(pb.fields(event)[0][1]))
-            key, ns = fields[3][:20].decode("latin-1"), fields.get(4, 0)
+            key, ns = fields[3][:20], fields.get(4, 0)
             trade = dict(pb.fields(fields.get(TRADE.field, b"")))
             self.is_repeat = (not self.is_computed(key)
                               or any(trade.get(field) not in (None, b"", b"0") for field in TRADE_ID_FIELDS)
@@ -73,10 +73,10 @@ class Repeats:
         elif self.trade_ns and type_of(event) == TRADE.type:  # new quotes do not part repeated trades
             self.trade_ns = 0
 
-    def is_computed(self, key: str) -> bool:
+    def is_computed(self, key: bytes) -> bool:
         """Takes the beginning of an id. A long call may have forgotten its first ones, which leaves their form."""
         recent, older = self.rules.recent, self.rules.older
-        return key in recent or key in older or (len(older) >= ID_DISTANCE and bool(re.fullmatch("[0-9a-f]{20}", key)))
+        return bool(re.match(b"[0-9a-f]{20}", key)) and (len(older) >= ID_DISTANCE or key in recent or key in older)
 
     def add_bar(self, fields: dict[int, Any], exception: dict[int, Any] | None) -> None:
         """A later row of the call decides in place of an earlier one of the same bar."""

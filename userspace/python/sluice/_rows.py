@@ -4,6 +4,7 @@ All rules for rows are here. _frames.py and _shapes.py are faster ways for usual
 """
 import asyncio
 import base64
+import binascii
 import contextlib
 import contextvars
 import dataclasses
@@ -13,7 +14,7 @@ import json
 import re
 import secrets
 import warnings
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import tzinfo
 from typing import Any, NamedTuple, TypeVar
 
@@ -49,6 +50,8 @@ SIDES = {"buy": 1, "b": 1, "1": 1, "sell": 2, "s": 2, "2": 2, "n": 0}
 ROUGH = "rough_"  # before the name of a time: a second column for it, which may have only microseconds
 TYPE_TAG, SOURCE_TAG, ID_TAG, ENRICHMENT_TAG = 0x08, 0x12, 0x1a, 0x7a
 SHAPES_MAX = 256
+ID_BYTES = 10  # of a digest, which a computed id has in hexadecimal
+DEFERRED_ID = b"??" * ID_BYTES  # in place of a computed id, while rows are only checked
 NO_SYMBOL = 'give symbol="NAME" or rename={"COLUMN": "symbol"}, or symbol="" for events that have none'
 UNKNOWN_TYPE = "the type %r is not known; `sluice schema set` registers a type of your own"
 COPY_ADVICE = "export the events with `sluice query --json` and give that to `sluice send`, or use `sluice replay`"
@@ -79,9 +82,10 @@ class Skipped(str):
 
 class Chunk(NamedTuple):
     """Events as fields of an EventBatch, with the numbers of their rows, and the rows that are no events."""
-    rows: list[int]
-    events: list[bytes]
+    rows: Sequence[int]
+    events: Sequence[bytes]
     invalid: list[Refusal]
+    with_ids: Callable[[], "Chunk"] | None = None  # if events have DEFERRED_ID; called once, in the order of chunks
 
 
 def is_copy(members: Iterable[str | None]) -> bool:
@@ -109,6 +113,8 @@ class Rules:
     skips_placeholders: bool = True
     keeps_both: bool = False  # copies, if another source has the trades
     repeats_rows: bool = True  # after a rollback, as `send` does
+    has_only_tables: bool = False
+    defers_ids: bool = False
     fresh_types: Callable[[bool, list[str]], Mapping[str, int]] = lambda may_wait, needed: {}  # Cluster.fresh_types()
     fresh_schema: Callable[[bool, str], str] = lambda may_wait, name: ""  # Cluster.fresh_schema()
 
@@ -157,8 +163,8 @@ class Rules:
             self.sources.add(dict(pb.fields(head)).get(2, b""))
 
     def rewind(self) -> None:
-        self.recent: dict[str, int] = {}
-        self.older: dict[str, int] = self.parts.counts if self.parts else {}
+        self.recent: Any = {}  # the counts of rows by their hashes: dicts, or _frames.Counts
+        self.older: Any = self.parts.counts if self.parts else {}
         self.hidden = self.hidden and HiddenBars()
 
     def confirmed_members(self) -> set[str | None]:
@@ -239,18 +245,14 @@ class Rules:
         types = {TELLTALES[member] for member in members if member in TELLTALES}
         return self.defaults.get("type") or (types.pop() if len(types) == 1 else None)
 
-    def ids(self, contents: Iterable[bytes]) -> list[str]:
+    def id_of(self, content: bytes) -> bytes:
         """A hash of the contents. Equal rows are numbered, so that each is an event of its own."""
-        out, recent, older, salt, digest = [], self.recent, self.older, self.salt, hashlib.blake2s
-        for content in contents:
-            key = digest(salt + content).hexdigest()[:20]
-            n = recent[key] if key in recent else older.get(key, 0)
-            recent[key] = n + 1
-            out.append(f"{key}-{n}" if n else key)
-            if len(recent) == ID_DISTANCE:
-                self.recent, self.older = {}, recent
-                recent, older = self.recent, self.older
-        return out
+        key = binascii.hexlify(hashlib.blake2s(self.salt + content).digest()[:ID_BYTES])
+        n = self.recent.get(key) or self.older.get(key, 0)
+        self.recent[key] = n + 1
+        if len(self.recent) == ID_DISTANCE:
+            self.recent, self.older = {}, self.recent
+        return b"%s-%d" % (key, n) if n else key
 
 
 def encode_at_once(encoder: Callable[..., T], *arguments: Any) -> T:
@@ -559,7 +561,7 @@ def refusal_of(row: int, why: str) -> Refusal:
 
 
 def chunk_of(events: Iterable[Parts | str], first_row: int, rules: Rules) -> Chunk:
-    rows, fields, invalid = chunk = Chunk([], [], [])
+    rows, fields, invalid = [], [], []
     for number, event in enumerate(events, first_row):
         if isinstance(event, str):
             invalid.append(refusal_of(number, event))
@@ -567,7 +569,7 @@ def chunk_of(events: Iterable[Parts | str], first_row: int, rules: Rules) -> Chu
         head, ident, rest, apart = event
         if type(head) is Named:
             head = rules.current_head(head)
-        ident = (ident or rules.ids([head + rest])[0].encode()) + rules.id_suffix
+        ident = (ident or rules.id_of(head + rest)) + rules.id_suffix
         data = b"".join((head, b"\x1a", pb.varint(len(ident)), ident, rest, apart))
         rows.append(number)
         field = b"\x0a" + pb.varint(len(data)) + data
@@ -578,4 +580,4 @@ def chunk_of(events: Iterable[Parts | str], first_row: int, rules: Rules) -> Chu
             rules.spans.add_row(head, rest)
         if rules.hidden and head.startswith(BAR_HEAD) and not isinstance(event, Serialized):
             rules.hidden.check([(number, head, rest)])
-    return chunk
+    return Chunk(rows, fields, invalid)

@@ -66,8 +66,8 @@ REASONS = {
 
 
 class Batch(NamedTuple):
-    rows: list[int]
-    events: list[bytes]
+    rows: Sequence[int]
+    events: Sequence[bytes]
     is_repeated: bool = False  # an earlier attempt may have stored its events
 
 
@@ -254,6 +254,7 @@ class Pipeline(abc.ABC):
         self.is_abandoned = False  # the call has ended, and its thread has not
         self.trouble: object = None  # why batches must be sent again
         self.stray_s = STRAY_S
+        self.is_reversed = False  # the oldest row has the highest number
 
     @abc.abstractmethod
     def count(self, batch: Batch, fields: list[tuple[int, Any]]) -> None:
@@ -274,7 +275,8 @@ class Pipeline(abc.ABC):
         for chunk in given:
             for refusal in chunk.invalid:
                 self.refuse(*refusal)
-            ends = [0, *itertools.accumulate(map(len, chunk.events))]
+            ends = (chunk.events.bounds if isinstance(chunk.events, pb.Fields)
+                    else [0, *itertools.accumulate(map(len, chunk.events))])
             at, room = 0, connection.frame_bytes_max - 32
             while at < len(chunk.events):
                 end = min(bisect.bisect_right(ends, ends[at] + room) - 1, at + connection.batch_events_max)
@@ -308,7 +310,7 @@ class Pipeline(abc.ABC):
                     continue
                 self.requests = next(self.tracked.requests)
                 self.sent[self.requests] = batch
-                self.connection.send(2, pb.number(1, self.requests) + pb.message(2, b"".join(batch.events))
+                self.connection.send(2, pb.number(1, self.requests) + pb.message(2, pb.joined(batch.events))
                                      + pb.number(3, self.durability))
             if self.sent and (wait or self.waiting):
                 receipt = self.connection.receive(2, self.cluster.timeout)
@@ -323,9 +325,9 @@ class Pipeline(abc.ABC):
 
     def with_numbers(self, batch: Batch, connection: Connection) -> Batch:
         """Numbers the users' types as this connection does, which may be newer than the events. Refuses other names."""
-        if Named not in map(type, batch.events):
+        if isinstance(batch.events, pb.Fields) or Named not in map(type, batch.events):
             return batch
-        numbers, out = connection.type_numbers(), Batch([], [], batch.is_repeated)
+        numbers, kept = connection.type_numbers(), {}
         if lacking := {e.type_name for e in batch.events if isinstance(e, Named) and e.type_name not in numbers}:
             if fresh := self.cluster.fresh_types(True, lacking):  # the type may have been named after the connect
                 numbers, connection.types = fresh, {number: name for name, number in fresh.items()}
@@ -333,9 +335,8 @@ class Pipeline(abc.ABC):
             if isinstance(event, Named) and event.type_name not in numbers:
                 self.refuse(row, REASONS[3][0], UNKNOWN_TYPE % event.type_name)
             else:
-                out.rows.append(row)
-                out.events.append(renumbered(event, numbers[event.type_name]) if isinstance(event, Named) else event)
-        return out
+                kept[row] = renumbered(event, numbers[event.type_name]) if isinstance(event, Named) else event
+        return Batch([*kept], [*kept.values()], batch.is_repeated)
 
     def has_window(self) -> bool:
         return len(self.sent) < WINDOW_BATCHES and sum(len(batch.rows) for batch in self.sent.values()) < WINDOW_ROWS
@@ -351,7 +352,7 @@ class Pipeline(abc.ABC):
         if waited >= self.stray_s:
             self.stray_s = waited + STRAY_S
             self.leave()
-        self.waiting = collections.deque(sorted(self.waiting))
+        self.waiting = collections.deque(sorted(self.waiting, key=lambda b: b.rows[0], reverse=self.is_reversed))
         self.trouble = None
 
     def leave(self) -> None:
@@ -362,7 +363,7 @@ class Pipeline(abc.ABC):
 
     def take(self, fields: list[tuple[int, Any]]) -> None:
         receipt = dict(fields)
-        batch, again = self.sent.get(receipt.get(1, 0)), Batch([], [], True)
+        batch, again = self.sent.get(receipt.get(1, 0)), []
         if not batch or sum(receipt.get(count, 0) for count in (7, 8, 9)) != len(batch.rows):
             raise ConnectionError("a receipt does not fit its batch")
         del self.sent[receipt[1]]
@@ -379,15 +380,14 @@ class Pipeline(abc.ABC):
         details = {exception.get(1, 0): exception.get(5, b"").decode(errors="replace") for exception in exceptions}
         for at, reason in sorted(reasons.items()):
             if reason in PASSING:
-                again.rows.append(batch.rows[at])
-                again.events.append(batch.events[at])
+                again.append(at)
                 self.trouble = PASSING[reason]
             else:
                 name, message = REASONS.get(reason, (f"REASON_{reason}", "the node refuses the event"))
                 self.refuse(batch.rows[at], name, details.get(at) or message)
-        if again.rows:
-            self.waiting.append(again)
-        if len(again.rows) < len(batch.rows):
+        if again:
+            self.waiting.append(Batch([batch.rows[at] for at in again], [batch.events[at] for at in again], True))
+        if len(again) < len(batch.rows):
             self.patience.reset()
             self.stray_s = STRAY_S
         if (receipt.get(7) or receipt.get(8)) and receipt.get(2):
@@ -447,7 +447,7 @@ class Sender(Tally, Pipeline):
         is_guarded = connection.compares_rows and (self.history or is_table(data))
 
         def deliver(given: Iterable[Chunk], is_newest_first: bool = False) -> None:
-            watched = guard.watch(given) if is_guarded else given
+            watched, self.is_reversed = guard.watch(given) if is_guarded else given, is_newest_first
             self.deliver(reversed_chunks(watched) if is_newest_first else watched, connection)
 
         def deliver_once(given: Iterable[Chunk]) -> None:

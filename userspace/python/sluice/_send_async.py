@@ -272,10 +272,9 @@ class Call(Tally):
         elif self.courier.history or is_table(data):  # as in Sender.run()
             self.order = Order()
         try:
-            if checked and checked.is_newest_first:
-                has_tables = not all(map(is_event, items))
-                await self.take_chunks(reversed_chunks(self.guard.watch(checked.chunks) if has_tables
-                                                       else checked.chunks))
+            if checked:
+                given = checked.chunks if all(map(is_event, items)) else self.guard.watch(checked.chunks)
+                await self.take_chunks(reversed_chunks(given) if checked.is_newest_first else iter(given))
             else:
                 await self.take_all(data)
             await self.wait_while(self.is_pending)
@@ -285,15 +284,16 @@ class Call(Tally):
             raise
         self.raise_error()
 
-    async def check(self, items: list[Any], check: bool) -> Checked:
+    async def check(self, items: list[Any], check: bool) -> Checked | None:
         """A short list of events needs no thread, so that the rows of concurrent calls keep their order."""
         if len(items) <= TURN_ROWS and all(map(is_event, items)):
             checked = await encode_in_loop(self.judged, items, self.rules, check)
         else:
             checked = await asyncio.to_thread(self.judged, items, self.rules, check)
-        if not checked.is_newest_first:  # the rows will be encoded again
-            self.rules.rewind()
-        return checked
+        if checked.is_newest_first or self.rules.has_only_tables:
+            return checked
+        self.rules.rewind()  # the rows will be encoded again
+        return None
 
     async def settle(self, seconds: float | None) -> None:
         """Waits for the rows that an iterator has already given. Logs what the exception under way does not tell."""

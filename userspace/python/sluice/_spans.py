@@ -8,6 +8,13 @@ TYPE_BITS, FILTER_BITS = 128, 1024  # these and the keys are as in store/gaps/lo
 TIME_TAG, SYMBOL_TAG = 0x21, 0x2a
 
 
+def time_and_symbol(rest: bytes) -> tuple[int, bytes]:
+    if len(rest) > 10 and rest[0] == TIME_TAG and rest[9] == SYMBOL_TAG:
+        return int.from_bytes(rest[1:9], "little"), rest[11:11 + rest[10]]
+    fields = dict(pb.fields(rest))
+    return fields.get(4, 0), fields.get(5, b"")
+
+
 class Spans:
     def __init__(self) -> None:
         self.times: dict[bytes, tuple[int, int]] = {}  # these two are by Encoded.head
@@ -19,11 +26,7 @@ class Spans:
         self.symbols.setdefault(head, set()).update(symbols)
 
     def add_row(self, head: bytes, rest: bytes) -> None:
-        if len(rest) > 10 and rest[0] == TIME_TAG and rest[9] == SYMBOL_TAG:
-            ns, symbol = int.from_bytes(rest[1:9], "little"), rest[11:11 + rest[10]]
-        else:
-            fields = dict(pb.fields(rest))
-            ns, symbol = fields.get(4, 0), fields.get(5, b"")
+        ns, symbol = time_and_symbol(rest)
         self.add(head, [symbol], ns, ns)
 
     def encode(self, before_ns: int, is_finished: bool, first_record: int) -> dict[bytes, bytes]:
