@@ -3,6 +3,7 @@
 tests/ecosystem/test_wheel.py installs the wheel, and tests DataFrames, queries and a failover.
 """
 import asyncio
+import contextlib
 import itertools
 import json
 import os
@@ -423,6 +424,40 @@ def test_second_pass(monkeypatch):
     monkeypatch.setattr(Sender, "take", take_and_fail_over)
     with pytest.raises(sluice.RollbackError):
         client.send(type("Once", (), {"__iter__": lambda _: rows})(), source="once")
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.parametrize("has_other_call", [False, True])
+def test_second_pass_closes_its_gap(is_async, has_other_call, tmp_path):
+    """rows that a restore removes during a call are sent again, so only those of another call leave a gap"""
+    lost = Node("lost-%d%d" % (is_async, has_other_call))
+    restored = Node("restored-%d%d" % (is_async, has_other_call), port=lost.port)
+    with contextlib.ExitStack() as nodes, connect(lost) as sender:
+        class Rows:
+            is_first_pass = True
+
+            def __iter__(self):
+                yield from trades(256, 1)  # after so many, send_async lets its thread start
+                if self.is_first_pass:
+                    self.is_first_pass = False
+                    wait_until(lambda: sender._pool.run().stored > 1, "the rows have a receipt")
+                    if has_other_call:
+                        sender.send(trades(1), source="other")
+                    nodes.close()
+                    lost.cli("restore", "--from", str(tmp_path / "backup"), "--to", restored.data)
+                    nodes.enter_context(restored)
+                yield from trades(1, 257)
+
+        nodes.enter_context(lost)
+        sender.send(trades(1), source="feed")
+        lost.cli("backup", str(tmp_path / "backup"))
+        if is_async:
+            asyncio.run(sender.send_async(Rows(), source="feed"))
+        else:
+            sender.send(Rows(), source="feed")
+        assert len(stored("feed", sender)) == 258
+        totals = restored.json("gaps", code=None)["totals"]
+        assert (totals["awaited"] + totals["missing"] > 0) == has_other_call
 
 
 def test_reversed_rows_are_resent_oldest_first(monkeypatch):

@@ -374,6 +374,20 @@ class Run:
     def begin(self) -> None:
         """Also after rows were given up, so that their time does not count as watched."""
         self.number, self.stored = int.from_bytes(os.urandom(8), "big") >> 2, 0
+        self.call: object = None  # it alone has the stored requests after `before_call`
+        self.before_call = 0
+        self.reach: int | None = None  # for `stored` in the next hello
+
+    def note_stored(self, request: int, call: object) -> None:
+        """`call` is None for a batch that several calls share."""
+        if call is None or call is not self.call:
+            self.call, self.before_call = call, self.stored
+        self.stored = max(self.stored, request)
+
+    def repeat(self, call: object) -> None:
+        """Lets the rows that a call sends again close their gap, but not that of another call's rows."""
+        if call is self.call:
+            self.reach = self.before_call
 
 
 class Connection:

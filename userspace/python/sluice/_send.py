@@ -165,7 +165,7 @@ class Tally:
         return RollbackError(f"the other region has taken over, and may lack {what}: {remedy}, "
                              'or use durability="region"')
 
-    def passes(self, data: Any, rules: Rules, is_read_once: bool) -> Iterator[None]:
+    def passes(self, data: Any, rules: Rules, is_read_once: bool, run: Run) -> Iterator[None]:
         """Yields for each pass that the caller must make over the data. A rollback during a pass requires another."""
         if is_table(data) or isinstance(data, (list, tuple)):  # a live feed repeats a bar while its period lasts
             rules.hidden = HiddenBars()
@@ -180,6 +180,7 @@ class Tally:
             rows_before, self.repeats.is_repeat = self.done(), True
             if is_used_up or is_read_once:
                 raise self.rollback_error("rows that had a receipt", "send all rows again")
+            run.repeat(self.load)
 
     def annotate(self, error: BaseException, lacks_receipts: bool) -> None:
         self.load.is_complete &= not lacks_receipts
@@ -254,6 +255,7 @@ class Pipeline(abc.ABC):
         self.is_abandoned = False  # the call has ended, and its thread has not
         self.trouble: object = None  # why batches must be sent again
         self.stray_s = STRAY_S
+        self.call: Load | None = None  # stands for the call, if all rows are of one
         self.is_reversed = False  # the oldest row has the highest number
 
     @abc.abstractmethod
@@ -265,6 +267,10 @@ class Pipeline(abc.ABC):
         """Takes a final refusal."""
 
     def connect(self) -> Connection:
+        if not self.history and (reach := self.tracked.reach) is not None:
+            if self.connection:
+                self.connection.close()
+            self.connection, self.tracked.stored, self.tracked.reach = None, reach, None
         while not (connection := self.connection):
             self.step(True)
         return connection
@@ -368,7 +374,7 @@ class Pipeline(abc.ABC):
             raise ConnectionError("a receipt does not fit its batch")
         del self.sent[receipt[1]]
         if receipt.get(7) and not self.history:
-            self.tracked.stored = max(self.tracked.stored, receipt[1])
+            self.tracked.note_stored(receipt[1], self.call)
         exceptions = [dict(pb.fields(value)) for field, value in fields if field == 11] if receipt.get(9) else []
         reasons = {exception.get(1, 0): exception[2] for exception in exceptions if exception[2] != DUPLICATE}
         if len(reasons) < receipt.get(9, 0):  # one exception stands for the whole batch
@@ -402,7 +408,7 @@ class Sender(Tally, Pipeline):
                  run: Run, progress: Progress) -> None:
         Tally.__init__(self)
         Pipeline.__init__(self, cluster, connection, history, durability, run)
-        self.progress = progress
+        self.progress, self.call = progress, self.load
         self.sources: set[bytes] = set()  # Rules.sources
         self.guard: Guard | None = None
 
@@ -429,11 +435,7 @@ class Sender(Tally, Pipeline):
         return result
 
     def send_all(self, data: Any, rules: Rules, guard: Guard, check: bool) -> None:
-        stored = self.tracked.stored
-        for done, _ in enumerate(self.passes(data, rules, is_iterator(data))):
-            if done and self.connection and not self.history:  # the next hello lets the resent rows close their gap
-                self.connection.close()
-                self.connection, self.tracked.stored = None, stored
+        for _ in self.passes(data, rules, is_iterator(data), self.tracked):
             try:
                 self.run(data, rules, guard, check)
             except UnavailableError as e:

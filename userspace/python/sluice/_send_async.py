@@ -47,6 +47,7 @@ class Round(Pipeline):
         super().__init__(courier.cluster, None, courier.history, courier.durability, courier.pool.run())
         self.pool, self.rows = courier.pool, rows
         self.calls = calls  # those that still wait; only the event loop uses the set
+        self.call = next(iter(calls)).load if len(calls) == 1 else None
         self.loop = asyncio.get_running_loop()
         self.types: dict[str, int] = {}
         self.types_at = -math.inf
@@ -226,7 +227,7 @@ class Call(Tally):
         is_read_once = is_iterator(data) or isinstance(data, AsyncIterable)
         try:
             await self.fetch_types()
-            for _ in self.passes(data, self.rules, is_read_once):
+            for _ in self.passes(data, self.rules, is_read_once, self.courier.pool.run()):
                 self.taken = 0
                 await self.run(data, is_read_once, check)
             if self.repeats.bars:
