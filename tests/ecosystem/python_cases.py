@@ -190,6 +190,17 @@ def ids_agree_with_rows():
     assert _rows.Rules({}, {}, "keep", None, False).id_of(b"abc") == b"508c5e8c327c14e2e1a7"  # RFC 7693, appendix B
 
 
+def frames_at_an_edge():
+    """A long frame gets the doubt about an equal row of another call, and so does its retry."""
+    frame = trades(40000)
+    client.send(frame[:1], source="edge")
+    with raises(sluice.DataError, r"rows \[0\] have no id"):
+        client.send(frame, source="edge")
+    with raises(sluice.RepeatWarning, r"rows \[0\] have no id"):
+        client.send(frame, source="edge")
+    assert client.send(frame[1:], source="edge").duplicates == 39999
+
+
 def replaced_frames():
     """A frame gets its generation, its ranges and the doubt about hidden bars as its rows would."""
     frame = trades(4).assign(source=["gen-a", "gen-b"] * 2, id=["x", None, None, None])

@@ -82,7 +82,7 @@ def test_git_url():
                                   "replaced_frames", "async_tables", "doubtful_frames", "engines",
                                   "engines_and_bad_nodes", "tables_like_queries", "tables_like_batches",
                                   "damaged_events", "newest_first", "long_frames", "several_books", "quote_ties",
-                                  "markouts", "books_over_time", "ids_agree_with_rows"])
+                                  "markouts", "books_over_time", "ids_agree_with_rows", "frames_at_an_edge"])
 @pytest.mark.parametrize("age", AGES)
 def test_case(age, case):
     analysts[age].run(case)

@@ -161,6 +161,26 @@ def test_python_doubts_an_edge_and_parts_mend_it(feed: Feed, way: str) -> None:
         feed.send(trades(7), way)
 
 
+@pytest.mark.parametrize("way", ["list", "async"])
+@pytest.mark.parametrize("first, second, row", [(DAY[:3], DAY[3:], 0), (DAY[4:], DAY[:3], 2), (DAY[2:], DAY[1:3], 1)])
+def test_the_retry_of_a_doubt_warns(feed: Feed, way: str, first: list[Row], second: list[Row], row: int) -> None:
+    feed.send(first, way)
+    with pytest.raises(sluice.DataError, match=rf"rows \[{row}\] "):
+        feed.send(second, way)
+    with sluice.Client(f"127.0.0.1:{feed.node.port}") as feed.client:
+        with pytest.warns(sluice.RepeatWarning, match=rf"rows \[{row}\] .*ids=sluice.Parts"):
+            feed.send(second, way)
+        assert feed.send(first, way).accepted == feed.send(second, way, ids="content").accepted == 0
+
+
+def test_other_retries_do_not_warn(feed: Feed) -> None:
+    snapshots = [trades(ms, symbol=f"S{n}")[0] for ms in (0, 1) for n in range(3000)]  # each takes several batches
+    assert [feed.send(snapshots).accepted for _ in range(2)] == [6000, 0]
+    for row in trades(2, 3, 4):
+        feed.send([row])
+    assert feed.send(trades(2, 3, 4)).duplicates == 3
+
+
 def test_python_takes_ordinary_overlaps(feed: Feed) -> None:
     for first, second in ((trades(0, 1), trades(0, 1, 2)), (trades(3, trade_id="1"), trades(3, 4, trade_id="1")),
                           (trades(5, id="a" * 20), trades(5, id="a" * 20) + trades(6))):

@@ -5,7 +5,7 @@ import itertools
 import re
 import struct
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from . import _protobuf as pb
@@ -18,7 +18,9 @@ from ._rows import Rules
 
 TRADE = DETAILS["trade"]
 TRADE_ID_FIELDS = [TRADE.names.index(name) + 1 for name in ("trade_id", "cancels")]
-ROWS_SHOWN, BARS_WAITING = 20, 16000
+# In an Exception of wire.proto: the reason DUPLICATE, and the index of the original's record.
+ORIGINAL = re.compile(rb"(?s)\x10\x64\x1a.\x08([\x80-\xff]*.)")
+DUPLICATE, ROWS_SHOWN, BARS_WAITING = 100, 20, 16000
 # In net/trades/known_rows.h:
 ROWS_FIND_REVISED, ROW_DIFFERS, ROWS_MAX, SYMBOLS_MAX, SYMBOL_BYTES = 5, 1, 500, 32, 81
 QUESTION, ROW, ANSWER, VERDICT = map(struct.Struct, ("<BBH12x2592s", "<QQQ", "<32x256s112x", "<14xBx"))
@@ -38,7 +40,7 @@ def is_bar(event: bytes) -> bool:
 class Repeats:
     """Follows the receipts of one call."""
 
-    def __init__(self, rules: Rules) -> None:
+    def __init__(self, rules: Rules, may_be_retry: bool = False) -> None:
         self.rules = rules
         self.part = rules.parts.calls if rules.parts else 0
         self.rows: list[int] = []  # the duplicates that may be new events
@@ -49,6 +51,16 @@ class Repeats:
         self.trade_ns = 0  # of the last trade, if that is among `rows`
         self.bars: dict[BarKey, tuple[int, int]] = {}  # duplicates, with the places of their originals
         self.revised: set[BarKey] = set()
+        self.first_try = Repeats(rules) if may_be_retry else None  # follows the receipts that a first try had
+
+    def add_retried(self, rows: Iterable[tuple[int, bytes]], receipt: list[tuple[int, Any]]) -> None:
+        """Takes a batch of duplicates. A first try has stored its new rows in one record, after all other originals."""
+        if self.first_try and not self.first_try.is_repeat:
+            found = ORIGINAL.findall(b"".join([value for field, value in receipt if field == 11]))
+            records = [pb.read_varint(each, 0)[0] for each in found] if len(set(found)) > 1 else []
+            own = max(records, default=0)
+            for (row, event), record in zip(rows, records):
+                self.first_try.add(row, event, {2: DUPLICATE} if record < own and not is_bar(event) else None, False)
 
     def add(self, row: int, event: bytes, exception: dict[int, Any] | None, is_resent: bool) -> None:
         """Takes a stored row, and the exception of its receipt if it is a duplicate."""
@@ -105,13 +117,14 @@ class Repeats:
 
     def judge(self, has_new: bool, may_raise: bool) -> None:
         """Ends the call. Without new rows, it is most likely a retry, which must not fail."""
-        parts, rows, self.rows = self.rules.parts, sorted(self.rows), []
+        seen = self.first_try if self.first_try and self.is_repeat and not has_new else self
+        parts, rows, seen.rows = self.rules.parts, sorted(seen.rows), []
         doubts, is_grave = [], bool(self.revised)
         if self.revised:
             doubts.append(f"{len(self.revised):,} of these bars did not take effect: they were stored before, and "
                           "queries show later revisions with other values. To restore the values of this call, send "
                           f"its bars with generation={int(self.rules.id_suffix[1:] or 1) + 1}")
-        if rows and not self.is_repeat and not (parts and parts.calls == self.part > 0):
+        if rows and not seen.is_repeat and not (parts and parts.calls == self.part > 0):
             is_grave |= has_new and self.has_trades
             doubts.append(f"the rows {rows[:ROWS_SHOWN]}{' and more' * (len(rows) > ROWS_SHOWN)} have no id and equal "
                           "stored ones, so they were not stored. If they are events of their own, send all calls again "

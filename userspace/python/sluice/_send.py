@@ -23,7 +23,7 @@ from ._log import log
 from ._network import REFUSALS, Cluster, Connection, Patience, Run
 from ._order import Order, reversed_chunks
 from ._progress import Progress
-from ._repeats import BARS_WAITING, Repeats, is_bar
+from ._repeats import BARS_WAITING, DUPLICATE, Repeats, is_bar
 from ._rows import PLACEHOLDER, UNKNOWN_TYPE, Chunk, Rules, renumbered, source_of
 from ._spans import Spans
 
@@ -33,7 +33,7 @@ REFUSALS_MAX = 100_000
 SOURCES_MAX = 255  # whose ranges of records are kept
 STRAY_S = 1.0  # a node that takes nothing for so long is left for the next one
 QUORUM, REGION, DEGRADED = 1, 2, 3
-DUPLICATE, BATCH_TOO_LARGE = 100, 18
+BATCH_TOO_LARGE = 18
 # By the Reason of wire.proto.
 PASSING = {14: "the node is overloaded", 15: "the disk is full", 16: "the node is stopping",
            17: "the node is too slow", 22: "the node has no leader, or a stalled disk or link",
@@ -87,8 +87,9 @@ class Load:
         first, last = self.ranges.get(source, (record, record))
         self.ranges[source] = min(first, record), latest_record(last, record)
 
-    def add_original(self, source: bytes, record: Record) -> None:
+    def add_original(self, event: bytes, epoch: int, exception: dict[int, Any]) -> None:
         """For a duplicate in a repeated batch. Its original is the call's own if it was stored during the call."""
+        source, record = source_of(event), (epoch, dict(pb.fields(exception.get(3, b""))).get(1, 0))
         if any(first[0] == record[0] and first <= record for first, _ in self.ranges.values()):
             self.add(source, record)
         else:
@@ -375,22 +376,22 @@ class Pipeline(abc.ABC):
         del self.sent[receipt[1]]
         if receipt.get(7) and not self.history:
             self.tracked.note_stored(receipt[1], self.call)
-        exceptions = [dict(pb.fields(value)) for field, value in fields if field == 11] if receipt.get(9) else []
-        reasons = {exception.get(1, 0): exception[2] for exception in exceptions if exception[2] != DUPLICATE}
+        exceptions = exceptions_of(fields) if receipt.get(9) else {}
+        reasons = {at: exception[2] for at, exception in exceptions.items() if exception[2] != DUPLICATE}
         if len(reasons) < receipt.get(9, 0):  # one exception stands for the whole batch
             reasons = dict.fromkeys(range(len(batch.rows)), reasons[0])
         if reasons.get(0) == BATCH_TOO_LARGE and (half := len(batch.rows) // 2):
             self.waiting.extendleft(Batch(batch.rows[part], batch.events[part], batch.is_repeated)
                                     for part in (slice(half, None), slice(half)))
             return
-        details = {exception.get(1, 0): exception.get(5, b"").decode(errors="replace") for exception in exceptions}
         for at, reason in sorted(reasons.items()):
             if reason in PASSING:
                 again.append(at)
                 self.trouble = PASSING[reason]
             else:
                 name, message = REASONS.get(reason, (f"REASON_{reason}", "the node refuses the event"))
-                self.refuse(batch.rows[at], name, details.get(at) or message)
+                self.refuse(batch.rows[at], name,
+                            exceptions.get(at, {}).get(5, b"").decode(errors="replace") or message)
         if again:
             self.waiting.append(Batch([batch.rows[at] for at in again], [batch.events[at] for at in again], True))
         if len(again) < len(batch.rows):
@@ -415,7 +416,7 @@ class Sender(Tally, Pipeline):
     def send(self, data: Any, rules: Rules, check: bool) -> SendResult:
         self.sources = rules.sources
         rules.spans = Spans() if is_table(data) or (self.history and not is_event(data)) else None
-        self.repeats = Repeats(rules)
+        self.repeats = Repeats(rules, True)
         self.guard = guard = Guard(self.cluster, data, rules)
         try:
             self.send_all(data, rules, guard, check)
@@ -497,6 +498,8 @@ class Sender(Tally, Pipeline):
 
     def note_repeats(self, batch: Batch, fields: list[tuple[int, Any]]) -> None:
         repeats, receipt = self.repeats, dict(fields)
+        if receipt.get(8) == len(batch.rows):
+            repeats.add_retried(zip(batch.rows, batch.events), fields)
         needs_rows = receipt.get(8) or (receipt.get(7) and (repeats.bars or repeats.revised))
         if not needs_rows or (repeats.is_repeat and not any(map(is_bar, batch.events))):
             return
@@ -515,14 +518,11 @@ class Sender(Tally, Pipeline):
         assert self.connection
         epoch = receipt.get(2) or self.connection.epoch  # a receipt for nothing but duplicates has none
         has_one_source = len(self.sources) == 1
-        exceptions = [] if has_one_source and not batch.is_repeated else [
-            dict(pb.fields(value)) for field, value in fields if field == 11]
+        exceptions = {} if has_one_source and not batch.is_repeated else exceptions_of(fields)
         if receipt.get(7):
-            others = {exception.get(1, 0) for exception in exceptions}
             for source in self.sources if has_one_source else {
-                    source_of(event) for at, event in enumerate(batch.events) if at not in others}:
+                    source_of(event) for at, event in enumerate(batch.events) if at not in exceptions}:
                 self.load.add(source, (epoch, receipt.get(4, 0)))
-        for exception in exceptions:
+        for at, exception in exceptions.items():
             if batch.is_repeated and exception[2] == DUPLICATE:
-                index = dict(pb.fields(exception.get(3, b""))).get(1, 0)
-                self.load.add_original(source_of(batch.events[exception.get(1, 0)]), (epoch, index))
+                self.load.add_original(batch.events[at], epoch, exception)

@@ -23,9 +23,9 @@ from ._input import Piece, chunks, is_at_hand, is_event, is_iterator, is_stream,
 from ._log import SENDER
 from ._network import REUSE_S, Cluster, Pool
 from ._order import Order, reversed_chunks
-from ._repeats import Repeats
+from ._repeats import DUPLICATE, Repeats
 from ._rows import Chunk, Rules, chunk_of, encode_event, encode_in_loop, source_of
-from ._send import DUPLICATE, WINDOW_ROWS, Batch, Pipeline, Tally, exceptions_of
+from ._send import WINDOW_ROWS, Batch, Pipeline, Tally, exceptions_of
 from ._spans import Spans
 
 WINDOW_BYTES = 16 << 20  # without a result; each call may exceed this and WINDOW_ROWS by one event or table slice
@@ -103,6 +103,8 @@ class Round(Pipeline):
                     call.repeats.add(row.number, row.event, None, False)
                 call.count_stored(len(rows), 0, receipt, [rows[0].number, rows[-1].number], node_epoch)
             return
+        if self.call and receipt.get(8) == len(batch.rows):
+            self.rows[0].call.repeats.add_retried((self.rows[at][1:] for at in batch.rows), fields)
         for at, row in enumerate(self.rows[number] for number in batch.rows):
             exception = exceptions.get(at)
             if exception is None:
@@ -110,8 +112,7 @@ class Round(Pipeline):
             elif exception[2] != DUPLICATE:
                 continue
             elif batch.is_repeated:
-                index = dict(pb.fields(exception.get(3, b""))).get(1, 0)
-                row.call.load.add_original(source_of(row.event), (epoch, index))
+                row.call.load.add_original(row.event, epoch, exception)
             if not unconfirmed:
                 row.call.repeats.add(row.number, row.event, exception, batch.is_repeated)
                 row.call.count_stored(int(exception is None), int(exception is not None), receipt, [row.number],
@@ -207,7 +208,7 @@ class Call(Tally):
 
     def __init__(self, courier: Courier, rules: Rules) -> None:
         super().__init__()
-        self.courier, self.rules, self.repeats = courier, rules, Repeats(rules)
+        self.courier, self.rules, self.repeats = courier, rules, Repeats(rules, True)
         self.taken = 0  # rows of this pass over the data
         self.has_types = False
         self.is_in_table = False  # some rows of an item may not be taken yet
