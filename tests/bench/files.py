@@ -19,8 +19,18 @@ With the argument `load`, it times only a plain, uncompressed CSV file of trades
                               the command's time from its start to the last receipt, its CPU time and peak memory
   load_seconds_duckdb         that time by the time in which DuckDB's `read_csv` fills a table in memory
   load_seconds_earlier        and by that of the programs in the directory SLUICE_BENCH_EARLIER, if it is set
+With the argument `day`, one command loads a day's trades, and then three times as many quotes of that day:
 
-SLUICE_BENCH_EVENTS: how many (default 5 million, for `load` 8).
+  day_seconds, day_cpu_ns, day_node_cpu_ns
+                              the time to the last receipt; the CPU time for each row, of the command and of the node
+  day_duckdb_ratio            the time in which DuckDB 2.0 loads both files into tables on disk, by day_seconds
+  day_with_ids_*              the same for files with columns for the source and the id
+With the argument `many`, one command loads files that each have one symbol's trades of the same day:
+
+  many_files_ratio            the time for 500 files, by that for 100; the node has small segments and little memory
+  many_files_node_cpu_ratio   the same for the node's CPU time
+
+SLUICE_BENCH_EVENTS: how many (default 5 million, for `load` and `day` 8).
 SLUICE_TICKS: a CSV file of real ticks, which is repeated.
 """
 import csv
@@ -31,12 +41,14 @@ import random
 import subprocess
 import sys
 import time
+from pathlib import Path
+from typing import Any
 
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", f) for f in ("e2e/rigs", "ecosystem")]
 from measure import PAIRS, put, put_bare_rate, rest  # noqa: E402
 from sluice_node import BIN, WORK, Node, expect_equal  # noqa: E402
 
-EVENTS = int(os.environ.get("SLUICE_BENCH_EVENTS", 8_000_000 if "load" in sys.argv else 5_000_000))
+EVENTS = int(os.environ.get("SLUICE_BENCH_EVENTS", 8_000_000 if {"load", "day"} & {*sys.argv} else 5_000_000))
 ROUND = "\0"  # stands for the number of the repetition, in ids and times
 NUMBERS = {"price", "size", "bid_price", "bid_size", "ask_price", "ask_size", "sequence"}
 COLUMNS = ("type,source,id,timestamp,symbol,price,size,venue,bid_price,bid_size,ask_price,ask_size,bid_venue,ask_venue,"
@@ -55,6 +67,13 @@ READ_CSV = """import duckdb, sys, time
 db, began = duckdb.connect(), time.monotonic()
 db.execute("CREATE TABLE ticks AS SELECT * FROM read_csv(?)", [sys.argv[1]])
 print(time.monotonic() - began, db.execute("SELECT count(*) FROM ticks").fetchone()[0])"""
+DUCKDB_2 = """const [store, ...files] = process.argv.slice(1);
+const db = await (await require("@duckdb/node-api").DuckDBInstance.create(store)).connect(), began = Date.now();
+for (const [i, file] of files.entries()) await db.run(`CREATE TABLE t${i} AS FROM read_csv('${file}')`);
+await db.run("CHECKPOINT");
+const seconds = (Date.now() - began) / 1000;
+const rows = await db.runAndReadAll("SELECT (SELECT count(*) FROM t0) + (SELECT count(*) FROM t1)");
+console.log(seconds, String(rows.getRows()[0][0]));"""
 CLICKHOUSE = """const [dir, file, kind] = process.argv.slice(1);
 const db = new (require("chdb").Session)(dir), began = Date.now();
 db.query(`CREATE TABLE ticks ENGINE = MergeTree ORDER BY (symbol, timestamp)
@@ -116,8 +135,8 @@ def cpu_ns(node: Node) -> float:
     return time.clock_gettime_ns(~node.process.pid << 3 | 2)  # the id that clock_getcpuclockid() makes
 
 
-def send(path: str, events: int, late: bool = False, binaries: str = BIN) -> dict[str, float]:
-    node = Node("node-%d" % time.monotonic_ns())
+def send(paths: list[str], events: int, late: bool = False, binaries: str = BIN, **settings: Any) -> dict[str, float]:
+    node = Node("node-%d" % time.monotonic_ns(), **settings)
     node.binaries = binaries
     with node:
         command = [os.path.join(binaries, "sluice"), "send", "--address", "127.0.0.1:%d" % node.port, "--quiet",
@@ -126,7 +145,7 @@ def send(path: str, events: int, late: bool = False, binaries: str = BIN) -> dic
             subprocess.run([*command, "--generate", "4000000", "--batch", "300"], check=True, stdout=subprocess.DEVNULL)
             rest([node])
         before, began = cpu_ns(node), time.monotonic()
-        ran = subprocess.run(["/usr/bin/time", "-f", "%U %S %M", *command, path], capture_output=True, text=True,
+        ran = subprocess.run(["/usr/bin/time", "-f", "%U %S %M", *command, *paths], capture_output=True, text=True,
                              env={**os.environ, "XDG_STATE_HOME": node.home}, check=False)
         seconds, node_ns = time.monotonic() - began, cpu_ns(node) - before
         expect_equal(ran.returncode, 0, ran.stderr)
@@ -149,23 +168,69 @@ def peers(kind: str, path: str, ours: float) -> None:
         print("ratio send_%s_events_per_s_%s %.2f" % (kind, name, ours * float(seconds) / EVENTS))
 
 
-def load() -> None:
-    """The file has trades of 200 symbols, a millisecond apart."""
-    import programs
-    rng, path, earlier = random.Random(1), os.path.join(WORK, "trades.csv"), os.environ.get("SLUICE_BENCH_EARLIER")
-    values = [",S%03d,%.2f,%d,%s\n" % (rng.randrange(200), rng.uniform(10, 500), rng.randrange(1, 1000),
-                                       rng.choice(("buy", "sell"))) for _ in range(100_003)]
+def day_file(name: str, rows: int, symbols: int, has_ids: bool = False) -> str:
+    """Writes trades or quotes, as the name says, that are spread evenly over a session of 23,400 seconds."""
+    rng, path, is_quotes = random.Random(1), os.path.join(WORK, name + ".csv"), "quotes" in name
+    values = []
+    for _ in range(min(rows, 100_003)):
+        symbol, size = rng.randrange(symbols), rng.randrange(1, 1000)
+        price = 10 + symbol % 490 + rng.random()
+        values.append(",S%04d,%.2f," % (symbol, price) +
+                      ("%.2f,%d,%d\n" % (price + 0.02, size, rng.randrange(1, 1000)) if is_quotes else
+                       "%d,%s\n" % (size, rng.choice(("buy", "sell")))))
     with open(path, "w", encoding="ascii") as f:
-        f.write("Time,Symbol,Price,Size,Side\n")
-        for first in range(0, EVENTS, 1000):
-            second = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(1704205800 + first // 1000))
-            f.writelines("%s.%03dZ%s" % (second, n % 1000, values[n % len(values)])
-                         for n in range(first, min(first + 1000, EVENTS)))
+        f.write("Source,Id," * has_ids + "Time,Symbol,")  # without a source, an id would be only the trade's
+        f.write("Bid,Ask,BidSize,AskSize\n" if is_quotes else "Price,Size,Side\n")
+        for s in range(23_400):
+            second = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(1704205800 + s))
+            numbers = range(rows * s // 23_400, rows * (s + 1) // 23_400)
+            f.writelines("%s%s.%06dZ%s" % ("feed,%s%d," % (name[0], n) if has_ids else "", second,
+                                           i * 10**6 // len(numbers), values[n % len(values)])
+                         for i, n in enumerate(numbers))
         f.flush()
         os.fsync(f.fileno())
+    return path
+
+
+def day() -> None:
+    import programs
+    print("note A day has %g million trades and %g million quotes of 2,000 symbols." % (EVENTS / 4e6, EVENTS * 3 / 4e6))
+    for name in "day", "day_with_ids":
+        paths = [day_file(kind, rows, 2000, name != "day")
+                 for kind, rows in (("trades", EVENTS // 4), ("quotes", EVENTS - EVENTS // 4))]
+        for _ in range(PAIRS):
+            got, store = send(paths, EVENTS), os.path.join(WORK, "day.duckdb")
+            put(name + "_seconds", EVENTS / got["per_s"], "s")
+            put(name + "_cpu_ns", got["send"], "ns")
+            put(name + "_node_cpu_ns", got["node"], "ns")
+            took, rows = subprocess.run(["node", "-e", "(async () => {%s})()" % DUCKDB_2, store, *paths],
+                                        env={**os.environ, "NODE_PATH": programs.duckdb()},
+                                        stdout=subprocess.PIPE, text=True, check=True).stdout.split()[-2:]
+            os.remove(store)
+            expect_equal(int(rows), EVENTS, "DuckDB's rows")
+            print("peer duckdb %s_seconds %s s" % (name, took))
+            put(name + "_duckdb_ratio", float(took) * got["per_s"] / EVENTS, "ratio")
+
+
+def many() -> None:
+    rows, paths = EVENTS // 500, [os.path.join(WORK, "S%04d.csv" % n) for n in range(500)]
+    text = Path(day_file("trades", rows, 1)).read_text(encoding="ascii")
+    for n, path in enumerate(paths):
+        Path(path).write_text(text.replace("S0000", "S%04d" % n), encoding="ascii")
+    print("note Each of the many files has {:,} trades.".format(rows))
+    for _ in range(PAIRS):
+        few, full = (send(paths[:n], n * rows, log__segment_bytes="4MiB", dedupe__memory_bytes_max="16MiB")
+                     for n in (100, 500))
+        put("many_files_ratio", 5 * few["per_s"] / full["per_s"], "ratio")
+        put("many_files_node_cpu_ratio", 5 * full["node"] / few["node"], "ratio")
+
+
+def load() -> None:
+    import programs
+    path, earlier = day_file("trades", EVENTS, 200), os.environ.get("SLUICE_BENCH_EARLIER")
     print("note The file has %g million trades." % (EVENTS / 1e6))
     for _ in range(PAIRS):
-        got = send(path, EVENTS)
+        got = send([path], EVENTS)
         seconds = EVENTS / got["per_s"]
         put("load_seconds", seconds, "s")
         put("load_cpu_seconds", got["send"] * EVENTS / 1e9, "s")
@@ -175,7 +240,7 @@ def load() -> None:
         expect_equal(int(rows), EVENTS, "DuckDB's rows")
         others = {"duckdb": float(took)}
         if earlier:
-            others["earlier"] = EVENTS / send(path, EVENTS, binaries=earlier)["per_s"]
+            others["earlier"] = EVENTS / send([path], EVENTS, binaries=earlier)["per_s"]
         for name, theirs in others.items():
             print("peer %s load_seconds %.3f s" % (name, theirs))
             print("ratio load_seconds_%s %.2f" % (name, seconds / theirs), flush=True)
@@ -188,11 +253,11 @@ def main() -> None:
     for kind in [a for a in sys.argv[1:] if a != "peers"] or usual:
         path = write(kind, rows, EVENTS)
         if kind == "memory":
-            tenth = send(write(kind, rows, EVENTS // 10), EVENTS // 10)
-            put("send_ten_times_memory_ratio", send(path, EVENTS)["kib"] / tenth["kib"], "ratio")
+            tenth = send([write(kind, rows, EVENTS // 10)], EVENTS // 10)
+            put("send_ten_times_memory_ratio", send([path], EVENTS)["kib"] / tenth["kib"], "ratio")
             continue
         for _ in range(PAIRS):
-            got = send(path, EVENTS, kind == "late")
+            got = send([path], EVENTS, kind == "late")
             put("send_%s_events_per_s" % kind, got["per_s"], "events/s")
             put("send_%s_events_per_s_sustained" % kind, got["sustained"], "events/s")
             put("send_%s_cpu_ns" % kind, got["send"], "ns")
@@ -202,7 +267,4 @@ def main() -> None:
             peers(kind, path, got["per_s"])
 
 
-if "load" in sys.argv:
-    load()
-else:
-    main()
+next((mode for mode in (load, day, many) if mode.__name__ in sys.argv), main)()

@@ -286,10 +286,20 @@ SECTIONS = [
         ]),
     ]),
     Section("Files", """
-        `sluice send` loads generated ticks of an earlier year from a file that zstd has compressed.""", [
+        `sluice send` loads generated ticks of an earlier year into one node. DuckDB 2.0 loads the same files into
+        tables on disk, and looks for no duplicates.""", [
         Part("files", "files SLUICE_BENCH_EVENTS=1000000 SLUICE_BENCH_ARGUMENTS=csv" + ONE_RUN, [
-            Row("send_csv_events_per_s_sustained", "a million rows of Sluice's CSV, until the jobs have caught up",
+            Row("send_csv_events_per_s_sustained", "a million rows of Sluice's CSV in zstd, until the jobs catch up",
                 MILLION),
+        ]),
+        Part("day", "files SLUICE_BENCH_ARGUMENTS=day" + THREE_RUNS, [
+            Row("day_seconds", "a day's trades and then its quotes, from two CSV files", SECONDS),
+            Row("day_cpu_ns", "the command's CPU time for a row", NS),
+            Row("day_duckdb_ratio", "DuckDB's time over Sluice's", RATIO),
+            Row("day_with_ids_duckdb_ratio", "the same with a column of ids", RATIO),
+        ]),
+        Part("many", "files SLUICE_BENCH_ARGUMENTS=many" + ONE_RUN, [
+            Row("many_files_ratio", "the time for 500 files of one day, over that for 100", RATIO),
         ]),
     ]),
     Section("Queries beside DuckDB and Polars", """

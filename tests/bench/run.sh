@@ -208,6 +208,9 @@ target log_bytes_per_payload_byte at-most 1.35
 target restore_events_per_s at-least 1000000
 target send_csv_events_per_s at-least 1000000
 target send_json_events_per_s at-least 1000000
+target day_duckdb_ratio at-least 0.5
+target day_with_ids_duckdb_ratio at-least 0.5
+target many_files_ratio at-most 6
 target websocket_rate_ratio at-least 0.6
 target websocket_p99_ratio at-most 1.5
 target replicated_events_per_s_3 at-least 500000
