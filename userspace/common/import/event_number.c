@@ -15,6 +15,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/decimal.h"
 #include "base/text.h"
@@ -301,6 +302,29 @@ static int scales_apply(struct form *f, bool price, bool given, uint32_t *scale)
     return 0;
 }
 
+/* Does both calls of scales_apply() at once, for positive numbers that fit and have no scale beside
+ * them. Returns false for all others. */
+static bool usual_apply(const struct form *f, uint32_t *price_scale, uint32_t *size_scale)
+{
+    const struct form_decimal *const end = f->decimal + f->decimals;
+    int prices = (int)*price_scale, sizes = (int)*size_scale;
+
+    for (const struct form_decimal *d = f->decimal; d < end; d++) {
+        prices = MAX(prices, d->price ? d->scale : 0);
+        sizes = MAX(sizes, d->price ? 0 : d->scale);
+    }
+    for (const struct form_decimal *d = f->decimal; d < end; d++) {
+        const uint64_t unit = decimal_power((unsigned)((d->price ? prices : sizes) - d->scale));
+
+        if (d->undefined || d->negative ||
+            __builtin_mul_overflow(d->digits, unit, (int64_t *)d->at))
+            return false;
+    }
+    *price_scale = (uint32_t)prices;
+    *size_scale = (uint32_t)sizes;
+    return true;
+}
+
 int form_numbers_finish(struct form *f)
 {
     uint32_t *price_scale, *size_scale;
@@ -327,6 +351,8 @@ int form_numbers_finish(struct form *f)
     default:
         return 0;
     }
+    if (!f->price_scale_given && !f->size_scale_given && usual_apply(f, price_scale, size_scale))
+        return 0;
     if (scales_apply(f, true, f->price_scale_given, price_scale) < 0)
         return -EINVAL;
     return scales_apply(f, false, f->size_scale_given, size_scale);

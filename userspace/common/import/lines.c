@@ -12,6 +12,7 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #define READ_BYTES 65536u /* at once; UTF-16 a third less, since it grows by half */
@@ -106,6 +107,8 @@ static int fill(struct lines *l)
     ssize_t n;
 
     assert(l->begin <= l->end && l->end <= l->room && !l->input_ended);
+    if (l->failure < 0)
+        return l->failure;
     if (!l->begun) {
         int rc = begin(l);
 
@@ -117,6 +120,7 @@ static int fill(struct lines *l)
     }
     if (l->room - l->end < READ_BYTES) {
         memmove(l->text, l->text + l->begin, l->end - l->begin);
+        l->dropped += l->begin;
         l->end -= l->begin;
         l->begin = 0;
         assert(l->room - l->end >= READ_BYTES);
@@ -260,6 +264,20 @@ int lines_more(struct lines *l)
         return cut_check(l);
     rc = fill(l);
     return rc < 0 ? rc : 1;
+}
+
+size_t lines_read_ahead(struct lines *l, size_t bytes)
+{
+    const size_t room = 2 * (bytes + READ_BYTES); /* so the text is moved only now and then */
+    char *text = l->room < room ? realloc(l->text, room + bytes) : NULL;
+
+    if (text != NULL) {
+        l->text = text;
+        l->room = room + bytes;
+    }
+    while (l->room >= room && l->end - l->begin < bytes && !l->input_ended && l->failure == 0)
+        l->failure = fill(l);
+    return MIN(bytes, l->end - l->begin);
 }
 
 static bool input_is_ready(const struct input *in)

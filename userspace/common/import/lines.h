@@ -9,7 +9,7 @@
  * it has seen: a table does that when a quote has no end.
  *
  * Thread:  one reader, one thread.
- * Memory:  the lines that may be looked at together, and 128 KiB.
+ * Memory:  the lines that may be looked at together, and 128 KiB; or thrice what is read ahead.
  * Errors:  -EIO; -EFBIG for lines that do not fit: lines_take_long() goes on behind such a one;
  *          -EILSEQ for an input that is no text, and lines.refused says what it is.
  */
@@ -34,6 +34,8 @@ struct lines {
     struct input in;
     char *text;
     size_t begin, end, room; /* of text */
+    uint64_t dropped;        /* the bytes that were before it */
+    int failure;             /* that lines_read_ahead() has met */
     size_t bytes_max;
     uint8_t *raw; /* UTF-16 that waits to be decoded */
     size_t raw_bytes;
@@ -61,6 +63,12 @@ void lines_take_long(struct lines *l);
 /* For a reader that does not go by lines: adds to the text between begin and end. Returns 1, 0 at
  * the end, or an error. */
 int lines_more(struct lines *l);
+
+/* Reads until the text that was not taken has so many bytes, and returns how many of them it has.
+ * lines_look() reports an error only when it has come to that place. */
+size_t lines_read_ahead(struct lines *l, size_t bytes);
+/* The bytes of UTF-8 that were taken. */
+static inline uint64_t lines_place(const struct lines *l) { return l->dropped + l->begin; }
 
 /* False: the next line is not there yet, and may take long. The first `from` bytes do not
  * count, nor do characters of the filler after them. */

@@ -27,8 +27,7 @@ int csv_row_init(struct csv_row *r, const struct input *in, char *error, size_t 
     *r = (struct csv_row){ .separator = in->separator != '\0' ? in->separator : ',',
                            .error = error,
                            .error_bytes_max = error_bytes_max,
-                           .text = calloc(1, CSV_ROW_BYTES_MAX + 1 + CSV_TICKER_BYTES +
-                                                 CSV_TEXT_SLACK) };
+                           .text = calloc(1, CSV_TEXT_BYTES) };
     /* A file ends where its writer ended; a pipe, too, where its writer was stopped. */
     r->unended_last =
         in->file == NULL ? in->is_whole : fd < 0 || (fstat(fd, &s) == 0 && S_ISREG(s.st_mode));
@@ -408,6 +407,27 @@ static void cut_judge(struct csv_row *r, bool is_ended)
     r->later_rows++;
 }
 
+static void end_separator_drop(struct csv_row *r)
+{
+    r->cells -= r->lines.in.has_end_separator && r->cells > 1 && r->cell[r->cells - 1].bytes == 0;
+}
+
+bool csv_row_cut(struct csv_row *r, const struct line *line)
+{
+    const bool has_quotes = memchr(line->text, '"', line->bytes) != NULL;
+    struct quotes q = { 0 };
+
+    if (has_quotes) {
+        quotes_read(r, &q, line->text, line->bytes);
+        memcpy(r->text, line->text, line->bytes);
+    }
+    if (q.state == CELL_QUOTED || q.state == CELL_BROKEN ||
+        (has_quotes ? cells_cut(r, line->bytes, false) : line_cut(r, line)) < 0)
+        return false;
+    end_separator_drop(r);
+    return true;
+}
+
 static int line_read(struct csv_row *r)
 {
     struct quotes q = { 0 };
@@ -443,12 +463,11 @@ static int line_read(struct csv_row *r)
         return csv_row_fail(r, ": the input ends within this row, so its last value may have been "
                                "cut off; it was not taken");
     rc = has_quotes ? cells_cut(r, row_join(r), false) : line_cut(r, &line);
-    if (rc == 0 && r->lines.in.has_end_separator && r->cells > 1 &&
-        r->cell[r->cells - 1].bytes == 0)
-        r->cells--;
-    if (rc == 0)
-        cut_judge(r, line.ended);
-    return rc < 0 ? rc : 1;
+    if (rc < 0)
+        return rc;
+    end_separator_drop(r);
+    cut_judge(r, line.ended);
+    return 1;
 }
 
 int csv_row_read(struct csv_row *r)

@@ -30,6 +30,7 @@
 #define CSV_ROW_BYTES_MAX 262144u
 #define CSV_TEXT_SLACK    16u /* so many bytes after a cell may be read */
 #define CSV_TICKER_BYTES  48u /* of csv_wide.h, with its NUL */
+#define CSV_TEXT_BYTES    (CSV_ROW_BYTES_MAX + 1 + CSV_TICKER_BYTES + CSV_TEXT_SLACK)
 
 struct csv_cell {
     uint32_t at, bytes; /* in text; terminated, and without its quotes */
@@ -76,6 +77,8 @@ void csv_row_fini(struct csv_row *r);
 
 /* 1: a row; 0: the end; or an error. */
 int csv_row_read(struct csv_row *r);
+/* Takes the cells of a line as csv_row_read() would. Returns false if the line is no whole row. */
+bool csv_row_cut(struct csv_row *r, const struct line *line);
 /* Takes the cells of this text in place of a row. Returns 0 or -EINVAL. */
 int csv_row_set(struct csv_row *r, const char *text);
 /* Reads the same row again, after a change of the separator. */

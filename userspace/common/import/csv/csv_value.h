@@ -14,26 +14,36 @@
 #ifndef SLUICE_IMPORT_CSV_CSV_VALUE_H
 #define SLUICE_IMPORT_CSV_CSV_VALUE_H
 
+#include <string.h>
+
 #include "import/csv/csv_header.h"
 #include "import/csv/csv_notice.h"
 #include "import/csv/local_time.h"
 
 struct csv_values {
-    const struct table_options *options;
-    struct local_time local;
+    /* All that a row leaves for later rows comes before `options`: see csv_values_agree(). */
     struct number_style numbers;
-    char day[11];    /* of this row */
     bool comma_seen; /* a decimal comma, in the whole table; and so a decimal point */
     bool point_seen;
     bool whole_price_seen, pointed_price_seen; /* beside --price-unit */
     bool counts_seen;                          /* times have counted from midnight */
     size_t clock_width; /* or were HHMMSS with so many digits, in spite of a unit */
-    bool has_scales;    /* the table has a column for one */
+
+    const struct table_options *options;
+    struct local_time local;
+    char day[11];    /* of this row */
+    bool has_scales; /* the table has a column for one */
     bool is_export;
     bool guarded;     /* this row's texts lose the apostrophe of base/output/formula_guard.h */
     unsigned notices; /* of this row: enum csv_notice */
     bool is_sale;     /* this row's size has lost its sign, by options.signed_sizes */
 };
+
+/* Have two readers of one table learned the same from its rows? Then they read a row alike. */
+static inline bool csv_values_agree(const struct csv_values *a, const struct csv_values *b)
+{
+    return memcmp(a, b, offsetof(struct csv_values, options)) == 0;
+}
 
 /* Before each row. */
 void csv_values_begin(struct csv_values *v);

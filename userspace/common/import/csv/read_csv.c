@@ -3,12 +3,14 @@
  */
 #include "import/csv/read_csv.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/decimal.h"
 #include "base/utf8.h"
+#include "import/csv/csv_pieces.h"
 #include "import/event_form_private.h"
 
 /* --- rows ----------------------------------------------------------------------------------- */
@@ -232,7 +234,7 @@ static int bar_start_set(struct read_csv *r)
 
 /* --- rows that are left out ----------------------------------------------------------------- */
 
-static bool is_wanted(const struct read_csv *r)
+bool read_csv_is_wanted(const struct read_csv *r)
 {
     for (unsigned i = 0; i < r->options.onlys; i++) {
         const struct csv_cell *c = &r->row.cell[r->header.only_cell[i]];
@@ -248,7 +250,7 @@ static bool is_wanted(const struct read_csv *r)
 /* A row whose cells do not fit may have its values in other columns, so it stays a bad row. */
 static bool filter_take(struct read_csv *r)
 {
-    const bool is_left_out = r->options.onlys > 0 && cells_fit(r) && !is_wanted(r) &&
+    const bool is_left_out = r->options.onlys > 0 && cells_fit(r) && !read_csv_is_wanted(r) &&
                              csv_header_again(&r->header, &r->row, &r->options) != CSV_OTHER_HEADER;
 
     r->filtered += is_left_out;
@@ -406,8 +408,7 @@ static bool may_split_a_number(const struct read_csv *r)
     return false;
 }
 
-/* Returns 0, 1 if the row is only a placeholder, or -EINVAL. */
-static int row_take(struct read_csv *r)
+int read_csv_row_take(struct read_csv *r)
 {
     struct form *f = r->form;
     unsigned i = r->header.has_type;
@@ -451,8 +452,6 @@ static int row_take(struct read_csv *r)
     notices_add(r);
     if (symbol_extend(r) < 0)
         return csv_row_fail(&r->row, ": %s", f->error);
-    if (r->ids && f->event.id.size == 0)
-        row_id_make(r->ids, &f->event);
     return 0;
 }
 
@@ -476,6 +475,33 @@ static int trailer_check(struct read_csv *r)
                         ": the table ends with the word that it has %llu rows, and %llu "
                         "are above",
                         (unsigned long long)count, (unsigned long long)r->rows);
+}
+
+/* Returns as read_csv_row_take(). Only this thread counts equal rows, and it makes their ids. */
+static int event_take(struct read_csv *r)
+{
+    const struct csv_result *result = csv_pieces_find(r);
+    sluice_v1_Event *e = &r->form->event;
+    uint64_t before = 0;
+
+    if (result != NULL && result->digest != 0) {
+        row_ids_expect(r->ids, csv_result_next(result)->digest, csv_result_next(result)->ns);
+        before = row_ids_count(r->ids, result->digest, result->ns);
+    }
+    if (result != NULL && before == 0) {
+        r->values.notices = result->notices;
+        r->written = result->bytes;
+        memcpy(r->to, result + 1, result->bytes);
+        return 0;
+    }
+    const int rc = read_csv_row_take(r);
+
+    assert(rc == 0 || result == NULL);
+    if (before > 0)
+        row_id_set(e, !r->ids->lacks_volume, before, r->ids->text);
+    else if (rc == 0 && r->ids != NULL && e->id.size == 0)
+        row_id_make(r->ids, e);
+    return rc;
 }
 
 /* --- the whole ------------------------------------------------------------------------------ */
@@ -541,6 +567,8 @@ int read_csv_init(struct read_csv *r, const struct input *in, const struct table
 
 void read_csv_fini(struct read_csv *r)
 {
+    csv_pieces_close(r->pieces);
+    r->pieces = NULL;
     csv_header_fini(&r->header);
     local_time_close(&r->values.local);
     if (r->ids)
@@ -592,7 +620,9 @@ int read_csv_next(struct read_csv *r, struct form *f)
 
     r->form = f;
     f->text_ids = true;
+    r->written = 0;
     do {
+        csv_pieces_feed(r);
         rc = r->is_ahead ? r->ahead_rc : csv_row_read(&r->row);
         r->is_ahead = false;
         r->row_line_number = r->row.line_number;
@@ -611,7 +641,7 @@ int read_csv_next(struct read_csv *r, struct form *f)
         rc = is_total || filter_take(r);
         if (rc != 0)
             continue;
-        const int taken = row_take(r);
+        const int taken = event_take(r);
 
         r->filtered += taken > 0;
         rc = taken < 0 ? bad_row(r) : taken;

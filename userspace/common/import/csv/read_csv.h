@@ -14,6 +14,7 @@
  *   csv_value.c   how vendors write values
  *   csv_parts.c   values that stand in two columns
  *   csv_quick.c   the usual spellings, faster
+ *   csv_pieces.c  the rows ahead, on other threads
  *   number_style.c  thousands separators and decimal commas
  *   csv_time.c    times and days; local_time.c for times without a zone
  *   row_id.c      ids for rows that have none
@@ -24,7 +25,7 @@
  * keep the order of their columns, and a price keeps all its zeros. A mapping also cannot read
  * scales, levels in one cell or an export, and it does not look for rows within a stray quote.
  *
- * Thread:  one reader, one thread.
+ * Thread:  one reader, one thread, and those of csv_pieces.h.
  * Memory:  twice CSV_ROW_BYTES_MAX, the columns, and what row_id.h says.
  * Errors:  -EINVAL with read_csv.error, which names line and column; the next call goes on with the
  *          row behind it.
@@ -64,6 +65,15 @@ struct read_csv {
     uint64_t filtered, totals;
     bool is_ahead; /* read_csv_ready() has read the next row, with the result ahead_rc */
     int ahead_rc;
+    /* The caller may set these four if its input never pauses. An event that another thread has
+     * parsed goes to `to` as protobuf, and not into the form. Then `written` has its bytes. It has
+     * a time, an id, and its own source or else `source`. */
+    unsigned threads;
+    size_t piece_bytes; /* at most CSV_ROW_BYTES_MAX */
+    const char *source;
+    uint8_t *to;
+    size_t written;
+    struct csv_pieces *pieces;
     char error[FORM_ERROR_BYTES_MAX + 768];
 };
 
@@ -79,6 +89,11 @@ int read_csv_next(struct read_csv *r, struct form *f);
 size_t read_csv_total_bytes(const char *text, size_t bytes);
 /* False: the next row is not there yet, and may take long. */
 bool read_csv_ready(struct read_csv *r);
+
+/* For csv_pieces.c. Does --only take the row? */
+bool read_csv_is_wanted(const struct read_csv *r);
+/* Puts the row into r->form. Returns 0, 1 if the row is only a placeholder, or -EINVAL. */
+int read_csv_row_take(struct read_csv *r);
 
 /* csv_parts.c: reads a cell together with the column of options.part_column that completes it.
  * Returns 1, 0 if the column has no such part, or -EINVAL and form.error. */

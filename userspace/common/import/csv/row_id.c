@@ -19,7 +19,9 @@
 #include "base/alloc.h"
 #include "import/event_form_private.h"
 
-#define SLOTS (2 * ROW_IDS_KEPT)
+#define SLOTS      (2 * ROW_IDS_KEPT)
+#define TIES_MAX   64u /* rows of one time that are searched in the queue */
+#define ROWS_AHEAD 16u /* whose slots are prefetched */
 
 int row_ids_init(struct row_ids *r)
 {
@@ -225,13 +227,23 @@ static void queue_shorten(struct row_ids *r, uint64_t rows_max)
     while (r->queued - r->entered > rows_max) {
         const struct row_seen *row = &r->queue[r->entered++ % ROW_IDS_QUEUED];
 
+        __builtin_prefetch(
+            &r->now[r->queue[(r->entered + ROWS_AHEAD) % ROW_IDS_QUEUED].digest % SLOTS]);
         seen_add(r, row->digest)->n = row->n;
     }
 }
 
-/* How many equal rows there were before this one. Equal rows have one time, so in a table in the
- * order of time they are all in the queue, and no row waits for the memory of the tables. */
-static uint64_t equal_count(struct row_ids *r, uint64_t digest, uint64_t ns)
+void row_ids_expect(const struct row_ids *r, uint64_t digest, uint64_t ns)
+{
+    if (ns > r->newest_ns || (ns == r->newest_ns && r->newest_from >= r->entered))
+        return;
+    __builtin_prefetch(&r->now[digest % SLOTS]);
+    __builtin_prefetch(&r->before[digest % SLOTS]);
+}
+
+/* Equal rows have one time, so in a table in the order of time they are all in the queue. A full
+ * queue goes into the table at once, so that its cache misses overlap. */
+uint64_t row_ids_count(struct row_ids *r, uint64_t digest, uint64_t ns)
 {
     uint64_t before = 0;
 
@@ -239,7 +251,7 @@ static uint64_t equal_count(struct row_ids *r, uint64_t digest, uint64_t ns)
         r->newest_ns = ns;
         r->newest_from = r->queued;
     }
-    if (ns < r->newest_ns || r->newest_from < r->entered) {
+    if (ns < r->newest_ns || r->newest_from < r->entered || r->queued - r->newest_from > TIES_MAX) {
         queue_shorten(r, 0);
         r->entered = ++r->queued;
         struct row_seen *s = seen_add(r, digest);
@@ -249,7 +261,8 @@ static uint64_t equal_count(struct row_ids *r, uint64_t digest, uint64_t ns)
     }
     for (uint64_t i = r->newest_from; i < r->queued; i++)
         before += r->queue[i % ROW_IDS_QUEUED].digest == digest;
-    queue_shorten(r, ROW_IDS_QUEUED - 1);
+    if (r->queued - r->entered == ROW_IDS_QUEUED)
+        queue_shorten(r, TIES_MAX);
     r->queue[r->queued++ % ROW_IDS_QUEUED] = (struct row_seen){ digest, before + 1 };
     return before;
 }
@@ -267,7 +280,7 @@ static inline uint64_t hex_of(uint64_t n)
     return htobe64(n + '0' * ones + ((n + 6 * ones) >> 4 & ones) * ('a' - '0' - 10));
 }
 
-void row_id_put(const char *text, size_t bytes, uint64_t before, sluice_v1_Event *event)
+uint64_t row_id_put(const char *text, size_t bytes, uint64_t before, sluice_v1_Event *event)
 {
     XXH128_hash_t digest = XXH3_128bits_withSeed(text, bytes, before);
     /* RFC 9562, version 8: digits of one's own, beside version and variant. */
@@ -275,30 +288,34 @@ void row_id_put(const char *text, size_t bytes, uint64_t before, sluice_v1_Event
     const uint64_t low = digest.low64 << 2 >> 2 | UINT64_C(1) << 63;
     const uint64_t hex[] = { hex_of(high >> 32), hex_of((uint32_t)high), hex_of(low >> 32),
                              hex_of((uint32_t)low) };
-    static const uint8_t groups[] = { 8, 4, 4, 4, 12 };
     const char *from = (const char *)hex;
     char *id = (char *)event->id.bytes;
 
-#pragma GCC unroll 5
-    for (size_t i = 0; i < sizeof groups; from += groups[i++]) {
-        id = mempcpy(id, from, groups[i]);
-        *id++ = '-';
-    }
+    /* No copy spans two of the numbers, because such a load would wait for both stores. */
+    id[8] = id[13] = id[18] = id[23] = '-';
+    memcpy(id, from, 8);
+    memcpy(id + 9, from + 8, 4);
+    memcpy(id + 14, from + 12, 4);
+    memcpy(id + 19, from + 16, 4);
+    memcpy(id + 24, from + 20, 4);
+    memcpy(id + 28, from + 24, 8);
     event->id.size = ROW_ID_BYTES;
+    return digest.low64 ?: 1;
+}
+
+uint64_t row_id_set(sluice_v1_Event *e, bool has_volume, uint64_t before,
+                    char text[ROW_ID_TEXT_BYTES])
+{
+    return row_id_put(text, row_id_say(e, has_volume, text), before, e);
 }
 
 void row_id_make(struct row_ids *r, sluice_v1_Event *event)
 {
-    const size_t bytes = row_id_say(event, !r->lacks_volume, r->text);
-    const uint64_t digest = XXH3_64bits(r->text, bytes) ?: 1;
+    const uint64_t digest = row_id_set(event, !r->lacks_volume, 0, r->text);
 
-    /* Most rows have no equal one before them, so their id is made while the tables are loaded. */
-    __builtin_prefetch(&r->now[digest % SLOTS]);
-    if (event->timestamp_ns <= r->newest_ns)
-        __builtin_prefetch(&r->before[digest % SLOTS]);
-    row_id_put(r->text, bytes, 0, event);
-    const uint64_t before = equal_count(r, digest, event->timestamp_ns);
+    row_ids_expect(r, digest, event->timestamp_ns); /* so that both tables are loaded at once */
+    const uint64_t before = row_ids_count(r, digest, event->timestamp_ns);
 
     if (before > 0)
-        row_id_put(r->text, bytes, before, event);
+        row_id_set(event, !r->lacks_volume, before, r->text);
 }

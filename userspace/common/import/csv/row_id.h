@@ -20,7 +20,7 @@
 #include "import/event_form.h"
 
 #define ROW_IDS_KEPT      262144u
-#define ROW_IDS_QUEUED    64u
+#define ROW_IDS_QUEUED    1024u
 #define ROW_ID_BYTES      36u
 #define ROW_ID_TEXT_BYTES 262144u
 
@@ -50,8 +50,17 @@ void row_ids_fini(struct row_ids *r);
 /* Gives the event its id, which has the form of a UUID. */
 void row_id_make(struct row_ids *r, sluice_v1_Event *event);
 
-/* Its two steps, for a caller that counts the equal rows before this one itself. */
+/* Gives the event the id that it has after so many equal rows, and returns a digest of that id,
+ * which is not 0. Any thread may call it, with its own scratch text. */
+uint64_t row_id_set(sluice_v1_Event *e, bool has_volume, uint64_t before,
+                    char text[ROW_ID_TEXT_BYTES]);
+/* Adds a row by the digest of its first id. Returns how many equal rows were added before. */
+uint64_t row_ids_count(struct row_ids *r, uint64_t digest, uint64_t ns);
+/* Prefetches the memory that such a call will need. */
+void row_ids_expect(const struct row_ids *r, uint64_t digest, uint64_t ns);
+
+/* The steps of row_id_set(), for a caller that counts the equal rows before this one itself. */
 size_t row_id_say(const sluice_v1_Event *e, bool has_volume, char ret[ROW_ID_TEXT_BYTES]);
-void row_id_put(const char *text, size_t bytes, uint64_t before, sluice_v1_Event *event);
+uint64_t row_id_put(const char *text, size_t bytes, uint64_t before, sluice_v1_Event *event);
 
 #endif

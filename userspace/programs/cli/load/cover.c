@@ -30,20 +30,17 @@ bool cover_is_amendment(const struct row_fields *f)
 /* Adds a span, and also its series if *place is 0. */
 static void span_begin(struct cover *c, const struct row_fields *f, uint64_t file, uint64_t *place)
 {
-    if (!ALLOC_GROW(c->series, c->series_room, c->series_n + 1) ||
+    if (c->spans == UINT32_MAX || !ALLOC_GROW(c->series, c->series_room, c->series_n + 1) ||
         !ALLOC_GROW(c->span, c->span_room, c->spans + 1))
         exit(cli_error(CLI_REFUSED, "no memory"));
-    const bool is_continued = *place != 0 && c->series[*place - 1].file == file;
-
-    if (*place == 0)
-        *place = ++c->series_n;
-    struct cover_series *s = &c->series[*place - 1];
+    const bool is_continued = *place != 0 && c->span[*place >> 32].file == file;
+    const size_t series = *place != 0 ? (uint32_t)*place - 1 : c->series_n++;
+    struct cover_series *s = &c->series[series];
     const bool amends = cover_is_amendment(f);
 
+    *place = (uint64_t)c->spans << 32 | (series + 1);
     *s = (struct cover_series){
         .type = f->type,
-        .file = file,
-        .span = c->spans,
         .amended_from_ns = is_continued ? MIN(s->amended_from_ns, f->ns) : f->ns,
         .amended_to_ns = is_continued ? MAX(s->amended_to_ns, f->ns) : f->ns,
     };
@@ -53,7 +50,8 @@ static void span_begin(struct cover *c, const struct row_fields *f, uint64_t fil
         .first_ns = amends ? f->ns : s->amended_from_ns,
         .last_ns = amends ? f->ns : s->amended_to_ns,
         .bar_ns = row_bar_ns(f),
-        .series = *place - 1,
+        .file = file,
+        .series = series,
         .only_amends = amends,
     };
 }
@@ -62,10 +60,9 @@ void cover_add(struct cover *c, const struct row_fields *f, uint64_t file)
 {
     uint64_t *place = digest_map_add(&c->places, cover_series_key(f));
 
-    if (*place == 0 || c->series[*place - 1].file != file ||
-        c->span[c->series[*place - 1].span].only_amends)
+    if (*place == 0 || c->span[*place >> 32].file != file || c->span[*place >> 32].only_amends)
         span_begin(c, f, file, place);
-    struct cover_span *span = &c->span[c->series[*place - 1].span];
+    struct cover_span *span = &c->span[*place >> 32];
 
     span->has_ties |= span->rows > 0 && span->first_ns <= f->ns && f->ns <= span->last_ns;
     span->first_ns = MIN(span->first_ns, f->ns);
@@ -124,7 +121,7 @@ const struct cover_series *cover_find_series(const struct cover *c, const struct
 {
     const uint64_t *place = digest_map_find(&c->places, cover_series_key(f));
 
-    return place != NULL ? &c->series[*place - 1] : NULL;
+    return place != NULL ? &c->series[(uint32_t)*place - 1] : NULL;
 }
 
 bool cover_has_left(const struct cover *c, const struct cover_series *s, struct cover_motion motion,

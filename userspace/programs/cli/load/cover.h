@@ -14,14 +14,12 @@
 struct cover_series {
     char source[KNOWN_SOURCE_BYTES], symbol[KNOWN_SYMBOL_BYTES];
     uint8_t type;
-    uint64_t file;                           /* the last file that had a row of the series */
-    uint64_t amended_from_ns, amended_to_ns; /* that file's times up to its first trade */
-    size_t span,
-        spans; /* its span in that file; in a sorted cover, its first span and their number */
+    uint64_t amended_from_ns, amended_to_ns; /* its last file's times up to the first trade */
+    size_t span, spans; /* in a sorted cover: its first span, and their number */
 };
 
 struct cover_span {
-    uint64_t first_ns, last_ns, rows;
+    uint64_t first_ns, last_ns, rows, file;
     uint64_t bar_ns; /* the length of its first bar, or 0 */
     size_t series;
     bool has_ties;    /* several of its rows may have the same time */
@@ -33,7 +31,9 @@ struct cover {
     size_t series_n, series_room;
     struct cover_span *span;
     size_t spans, span_room;
-    struct digest_map places; /* of the series, counted from 1 */
+    /* The low 32 bits are the place of the series, counted from 1. Until the cover is sorted, the
+     * high bits are that of its last span, so that a row need not read its series. */
+    struct digest_map places;
 };
 
 /* The ways in which the files have moved, if they are a window such as the last 30 days. */

@@ -6,11 +6,24 @@
 
 #include <stdlib.h>
 
+#include "base/alloc.h"
 #include "cli/common/cli.h"
+
+/* Some keys have a type in their lowest byte. */
+static size_t home_of(const struct digest_map *m, uint64_t key)
+{
+    return (key ^ key >> 32) & (m->room - 1);
+}
+
+void digest_map_expect(const struct digest_map *m, uint64_t key)
+{
+    for (size_t i = 0; i < 8 && m->room > 0; i += 4) /* two cache lines */
+        __builtin_prefetch(&m->entry[(home_of(m, key) + i) & (m->room - 1)]);
+}
 
 static struct digest_entry *entry_of(const struct digest_map *m, uint64_t key)
 {
-    size_t i = (key ^ key >> 32) & (m->room - 1); /* some keys have a type in their lowest byte */
+    size_t i = home_of(m, key);
 
     while (m->entry[i].key != 0 && m->entry[i].key != key)
         i = (i + 1) & (m->room - 1);
@@ -22,7 +35,10 @@ static void grow(struct digest_map *m)
     const struct digest_map old = *m;
 
     m->room = old.room > 0 ? 2 * old.room : 256;
-    m->entry = cli_alloc(m->room * sizeof *m->entry);
+    m->entry = alloc_large(m->room * sizeof *m->entry);
+    if (m->entry == NULL)
+        exit(cli_error(CLI_REFUSED, "no memory"));
+    memset(m->entry, 0, m->room * sizeof *m->entry);
     for (size_t i = 0; i < old.room; i++) {
         if (old.entry[i].key != 0)
             *entry_of(m, old.entry[i].key) = old.entry[i];

@@ -69,22 +69,14 @@ static void row_add(struct repeats *r, const void *event, size_t bytes,
     }
 }
 
-void repeats_pack(uint8_t *to, const void *const *event, const size_t *bytes, size_t n)
+void repeats_add(struct repeats *r, const uint8_t *events, const uint32_t *bytes,
+                 const struct sluice_receipt *receipt)
 {
-    for (size_t i = 0; i < n; i++)
-        to = mempcpy(mempcpy(to, &(uint32_t){ (uint32_t)bytes[i] }, 4), event[i], bytes[i]);
-}
-
-void repeats_add(struct repeats *r, const uint8_t *events, const struct sluice_receipt *receipt)
-{
-    for (size_t i = 0; i < receipt->outcomes; i++) {
+    for (size_t i = 0; i < receipt->outcomes; events += bytes[i++]) {
         const struct sluice_outcome *o = &receipt->outcome[i];
-        uint32_t bytes;
 
-        memcpy(&bytes, events, sizeof bytes);
         if (o->reason == 0 || o->reason == sluice_v1_Reason_DUPLICATE)
-            row_add(r, events + sizeof bytes, bytes, o, receipt->attempts > 1);
-        events += sizeof bytes + bytes;
+            row_add(r, events, bytes[i], o, receipt->attempts > 1);
     }
 }
 

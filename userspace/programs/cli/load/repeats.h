@@ -29,9 +29,9 @@ struct repeats {
     bool has_failed; /* a question; no further one is asked */
 };
 
-/* Copies a batch's events for its receipt. Each takes four more bytes, for its length. */
-void repeats_pack(uint8_t *to, const void *const *event, const size_t *bytes, size_t n);
-void repeats_add(struct repeats *r, const uint8_t *events, const struct sluice_receipt *receipt);
+/* Takes a batch's receipt, with its events one after the other, and the length of each. */
+void repeats_add(struct repeats *r, const uint8_t *events, const uint32_t *bytes,
+                 const struct sluice_receipt *receipt);
 /* Reports the file's doubtful duplicates, unless it is known to overlap stored rows. */
 void repeats_file_end(struct repeats *r, const char *path, bool overlaps);
 /* Updates revised_bars, if at least so many bars are waiting. */

@@ -146,6 +146,14 @@ static void series_begin(struct row_order *o, const struct row_fields *f)
     };
 }
 
+void row_order_expect(const struct row_order *o, uint64_t series)
+{
+    const uint64_t *place = digest_map_find(&o->places, series);
+
+    for (size_t at = 0; place != NULL && at < sizeof *o->series; at += 64)
+        __builtin_prefetch((const char *)&o->series[*place - 1] + at);
+}
+
 void row_order_add(struct row_order *o, const struct row_fields *f, uint64_t series)
 {
     uint64_t *place = digest_map_add(&o->places, series);

@@ -47,6 +47,8 @@ struct row_order {
 
 /* `series` is a digest of the event's type and symbol. */
 void row_order_add(struct row_order *o, const struct row_fields *f, uint64_t series);
+/* Prefetches the memory of a series, which files with many symbols push out of the caches. */
+void row_order_expect(const struct row_order *o, uint64_t series);
 enum row_order_verdict row_order_judge(const struct row_order *o);
 /* Do the rows so far plainly run backwards, and may their loose ties do so, too? */
 bool row_order_is_plainly_reversed(const struct row_order *o);

@@ -175,13 +175,11 @@ struct send_totals {
     char detail[BODY_SENTENCE_BYTES]; /* the first one in a receipt, or "" */
 };
 
-/* The batch that is being filled: serialized events one after the other, and their ids. */
+/* The batch that is being filled: serialized events one after the other. */
 struct send_batch {
     size_t n, bytes;
     const void *event[SEND_BATCH_EVENTS_MAX];
     size_t event_bytes[SEND_BATCH_EVENTS_MAX];
-    uint8_t id_bytes[SEND_BATCH_EVENTS_MAX];
-    uint8_t id[SEND_BATCH_EVENTS_MAX][SEND_ID_BYTES_MAX];
     bool scaled[SEND_BATCH_EVENTS_MAX]; /* form.scaled */
     bool keeps_old_ids;                 /* as in struct send_events */
     uint64_t due_ns;                    /* monotonic: when it should be sent */
@@ -331,7 +329,8 @@ bool send_files_have_pipe(const struct send_options *o);
 bool send_file_is_pipe(const char *path);
 /* Notes what was read of the open file. send_file_next() then gives only that, or refuses it. */
 void send_file_checked(struct send_events *e);
-uint64_t send_file_checked_bytes(const struct send_events *e, unsigned file);
+/* Returns its bytes. *ret_digest is their XXH3, or 0 if the check has not read exactly them. */
+uint64_t send_file_checked_bytes(const struct send_events *e, unsigned file, uint64_t *ret_digest);
 /* Of all files, before they are unpacked. */
 uint64_t send_files_bytes_read(const struct send_events *e);
 /* Closes the member, and opens a reader for the file's next one. Returns likewise. */

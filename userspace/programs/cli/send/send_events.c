@@ -51,46 +51,27 @@ void send_events_close(struct send_events *e)
     send_kept_close(e->kept);
 }
 
-static void batch_took(struct send_batch *batch, size_t bytes, const void *id, size_t id_bytes)
+/* Appends the event that was written behind those of the batch, unless `bytes` is 0 or an error. */
+static int written_take(struct send_batch *batch, int bytes)
 {
+    if (bytes <= 0)
+        return bytes;
     batch->event[batch->n] = batch->data + batch->bytes;
-    batch->event_bytes[batch->n] = bytes;
-    batch->id_bytes[batch->n] = (uint8_t)id_bytes;
-    memcpy(batch->id[batch->n], id, id_bytes);
-    batch->bytes += bytes;
-    batch->n++;
+    batch->event_bytes[batch->n++] = (size_t)bytes;
+    batch->bytes += (size_t)bytes;
+    return 1;
 }
 
 static int generated_next(struct send_events *e, struct send_batch *batch)
 {
-    char id[GENERATE_ID_BYTES_MAX];
     ssize_t bytes = generate_event(e->generate, e->next, batch->data + batch->bytes);
 
     if (bytes < 0)
         return text_fail(e->error, sizeof(e->error), -EMSGSIZE,
                          "event %llu cannot be %u bytes long", (unsigned long long)e->next,
                          e->options->generate.event_bytes);
-    size_t id_bytes = e->options->generate.without_ids ? 0 : generate_id(e->generate, e->next, id);
-
-    batch_took(batch, (size_t)bytes, id, id_bytes);
     e->place = e->next++;
-    return 1;
-}
-
-/* Appends the event that was written behind those of the batch, unless `bytes` is 0 or an error. */
-static int written_take(struct send_batch *batch, int bytes)
-{
-    uint32_t field = 0, id_bytes = 0;
-    const uint8_t *id = batch->data;
-
-    if (bytes <= 0)
-        return bytes;
-    struct wire w = wire_init(batch->data + batch->bytes, (size_t)bytes);
-
-    while (wire_next_bytes(&w, &field, &id, &id_bytes) && field != sluice_v1_Event_id_tag)
-        continue;
-    batch_took(batch, (size_t)bytes, id, field == sluice_v1_Event_id_tag ? id_bytes : 0);
-    return 1;
+    return written_take(batch, (int)bytes);
 }
 
 static int captured_next(struct send_events *e, struct send_batch *batch)
@@ -262,13 +243,26 @@ static unsigned mapped_notices(const struct send_events *e)
     return notices;
 }
 
+/* Appends an event that the reader of JSON or CSV has written itself. */
+static int complete_take(struct send_events *e, struct send_batch *batch, size_t bytes)
+{
+    const struct wire event = wire_init(batch->data + batch->bytes, bytes);
+    const struct wire source = wire_find(event, sluice_v1_Event_source_tag);
+
+    if (send_source_check(e, (const char *)source.at, wire_left(&source)) < 0 ||
+        send_notices_check(e, e->csv.values.notices) < 0)
+        return -EILSEQ;
+    batch->scaled[batch->n] = e->is_json && quick_json_event(e->json.quick).scaled;
+    return written_take(batch, (int)bytes);
+}
+
 static int event_append(struct send_events *e, struct send_batch *batch)
 {
     if (e->generate)
         return generated_next(e, batch);
     if (e->capture)
         return captured_next(e, batch);
-    e->json.to = batch->data + batch->bytes;
+    e->json.to = e->csv.to = batch->data + batch->bytes;
     e->json.cap = SEND_EVENT_BYTES_MAX;
     e->json.takes_uuids = e->uuid_said;
     batch->keeps_old_ids = e->keeps_old_ids;
@@ -276,15 +270,8 @@ static int event_append(struct send_events *e, struct send_batch *batch)
 
     if (rc <= 0)
         return rc;
-    if (e->json.written > 0) {
-        const struct quick_event event = quick_json_event(e->json.quick);
-
-        if (send_source_check(e, event.source, event.source_bytes) < 0)
-            return -EILSEQ;
-        batch->scaled[batch->n] = event.scaled;
-        batch_took(batch, e->json.written, event.id, event.id_bytes);
-        return 1;
-    }
+    if (e->json.written > 0 || e->csv.written > 0)
+        return complete_take(e, batch, e->json.written + e->csv.written);
     if (e->mapped) {
         const struct quick_event event = mapped_file_event(e->mapped);
 
@@ -300,8 +287,7 @@ static int event_append(struct send_events *e, struct send_batch *batch)
                                event.id_bytes) < 0)
             return -EILSEQ;
         batch->scaled[batch->n] = false;
-        batch_took(batch, e->mapped_bytes, event.id, event.id_bytes);
-        return 1;
+        return written_take(batch, (int)e->mapped_bytes);
     }
     rc = form_complete(e);
     if (rc < 0)
@@ -323,8 +309,7 @@ static int event_append(struct send_events *e, struct send_batch *batch)
         (e->csv.values.notices != 0 && send_notices_check(e, e->csv.values.notices) < 0))
         return -EILSEQ;
     batch->scaled[batch->n] = e->form.scaled;
-    batch_took(batch, (size_t)bytes, e->form.event.id.bytes, e->form.event.id.size);
-    return 1;
+    return written_take(batch, (int)bytes);
 }
 
 void send_batch_suffix(struct send_batch *batch, size_t i, uint8_t *event, size_t id_at,
@@ -336,8 +321,7 @@ void send_batch_suffix(struct send_batch *batch, size_t i, uint8_t *event, size_
     assert(id_bytes + more <= SEND_ID_BYTES_MAX && id_end <= batch->event_bytes[i]);
     memmove(event + id_end + more, event + id_end, batch->event_bytes[i] - id_end);
     memcpy(event + id_end, suffix, more);
-    event[id_at - 1] = batch->id_bytes[i] = (uint8_t)(id_bytes + more);
-    memcpy(batch->id[i], event + id_at, id_bytes + more);
+    event[id_at - 1] = (uint8_t)(id_bytes + more);
     batch->event[i] = event;
     batch->event_bytes[i] += more;
     batch->bytes += more;
@@ -349,18 +333,14 @@ static int generation_append(struct send_events *e, struct send_batch *batch)
 {
     const size_t i = batch->n - 1, bytes = batch->event_bytes[i];
     uint8_t *event = batch->data + batch->bytes - bytes;
-    struct wire w = wire_init(event, bytes);
+    const struct wire id = wire_find(wire_init(event, bytes), sluice_v1_Event_id_tag);
     char suffix[24] = "~";
     const size_t more = (size_t)(text_uint64_put(suffix + 1, e->options->generation) - suffix);
-    uint32_t field = 0, id_bytes = 0;
-    const uint8_t *id = event;
 
     suffix[more] = '\0';
-    while (wire_next_bytes(&w, &field, &id, &id_bytes) && field != sluice_v1_Event_id_tag)
-        continue;
-    if (field != sluice_v1_Event_id_tag || id_bytes == 0) /* the node assigns a new one */
+    if (wire_left(&id) == 0) /* the node assigns a new one */
         return 1;
-    if (id_bytes + more > SEND_ID_BYTES_MAX || bytes + more > SEND_EVENT_BYTES_MAX) {
+    if (wire_left(&id) + more > SEND_ID_BYTES_MAX || bytes + more > SEND_EVENT_BYTES_MAX) {
         batch->n--;
         batch->bytes -= bytes;
         return text_refuse(e->error, sizeof e->error,
@@ -370,7 +350,7 @@ static int generation_append(struct send_events *e, struct send_batch *batch)
                            SEND_EVENT_BYTES_MAX);
     }
     assert(batch->bytes + more <= sizeof batch->data);
-    send_batch_suffix(batch, i, event, (size_t)(id - event), suffix);
+    send_batch_suffix(batch, i, event, (size_t)(id.at - event), suffix);
     batch->keeps_old_ids = false;
     return 1;
 }

@@ -13,6 +13,7 @@
 
 #include "cli/common/cli.h"
 #include "cli/load/converted.h"
+#include "config/config.h"
 #include "import/file/foreign.h"
 
 #define refuse(e, ...) text_refuse((e)->error, sizeof((e)->error), __VA_ARGS__)
@@ -20,6 +21,7 @@
 struct checked_file {
     struct stat stat; /* all 0 if the file was not checked; its size is what was checked */
     struct unpack_seen seen;
+    uint64_t digest;
 };
 
 static bool is_stdin(const char *path) { return strcmp(path, "-") == 0; }
@@ -80,7 +82,7 @@ static void member_close(struct send_events *e)
         row_ids_fini(e->ids);
     free(e->ids);
     e->ids = NULL;
-    e->json.written = 0;
+    e->json.written = e->csv.written = 0;
     e->csv.values.notices = 0;
     e->is_open = false;
     e->kept_use = SEND_KEPT_UNUSED;
@@ -165,6 +167,9 @@ static int table_open(struct send_events *e)
                               : NULL;
     char missing[512];
 
+    e->csv.threads = u->is_file && config_cores() > 1 ? config_cores() : 0;
+    e->csv.piece_bytes = CSV_ROW_BYTES_MAX;
+    e->csv.source = e->source;
     return rc == 0 ? 1
                    : refuse(e, "%s%s",
                             rc == -EIO             ? u->error
@@ -307,13 +312,16 @@ void send_file_checked(struct send_events *e)
 {
     struct checked_file *c = &e->checked[e->files - 1];
 
-    *c = (struct checked_file){ e->file_stat, unpack_seen(&e->unpack) };
-    if (!e->is_converted)
-        c->stat.st_size = c->seen.offset + (off_t)c->seen.bytes_max;
+    *c = (struct checked_file){ .stat = e->file_stat, .seen = unpack_seen(&e->unpack) };
+    if (e->is_converted)
+        return;
+    c->stat.st_size = c->seen.offset + (off_t)c->seen.bytes_max;
+    c->digest = (off_t)c->seen.bytes == c->stat.st_size ? c->seen.digest : 0;
 }
 
-uint64_t send_file_checked_bytes(const struct send_events *e, unsigned file)
+uint64_t send_file_checked_bytes(const struct send_events *e, unsigned file, uint64_t *ret_digest)
 {
+    *ret_digest = e->checked[file].digest;
     return (uint64_t)e->checked[file].stat.st_size;
 }
 

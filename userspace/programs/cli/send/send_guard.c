@@ -113,9 +113,11 @@ static void file_describe(struct guard *g, int fd)
 
     if (fd < 0 || realpath(path, absolute) == NULL)
         return;
-    load->bytes = send_file_checked_bytes(&g->run->events, g->file);
-    load->file = parquet_is_file(fd) ? parquet_digest(fd)
-                                     : digest_up_to(&(struct file_digest){ .fd = fd }, load->bytes);
+    load->bytes = send_file_checked_bytes(&g->run->events, g->file, &load->file);
+    if (parquet_is_file(fd))
+        load->file = parquet_digest(fd);
+    else if (load->file == 0)
+        load->file = digest_up_to(&(struct file_digest){ .fd = fd }, load->bytes);
     load->file += load->file != 0 ? selection_hash(o) : 0;
     load->path = text_hash(absolute, selection_hash(o));
     load->name =

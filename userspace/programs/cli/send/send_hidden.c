@@ -107,6 +107,9 @@ int send_id_check(struct send_events *e, const void *event, size_t bytes)
     }
     const uint64_t name =
         XXH3_64bits_withSeed(f.id.at, f.id.n, XXH3_64bits(f.source.at, f.source.n));
+
+    digest_map_expect(&e->own_ids, name);
+    digest_map_expect(&e->older_ids, name);
     /* 31.550 is 31.55. Readers write no price before the symbol, so one hash covers that part. */
     const size_t head = f.symbol.n > 0 ? (size_t)(f.symbol.at - f.event.at) + f.symbol.n : 0;
     const uint64_t values =

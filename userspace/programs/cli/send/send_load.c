@@ -62,20 +62,18 @@ bool send_load_is_refused(const struct send_load *l) { return l != NULL && l->is
 
 static uint8_t source_number(struct send_load *l, struct wire event)
 {
-    const uint8_t *name = event.at;
-    uint32_t field = 0, bytes = 0;
+    const struct wire name = wire_find(event, sluice_v1_Event_source_tag);
+    const uint32_t bytes = (uint32_t)wire_left(&name);
 
-    while (wire_next_bytes(&event, &field, &name, &bytes) && field != sluice_v1_Event_source_tag)
-        continue;
-    if (field != sluice_v1_Event_source_tag || bytes >= LOAD_SOURCE_BYTES)
+    if (bytes == 0 || bytes >= LOAD_SOURCE_BYTES)
         return LOAD_SOURCES_MAX;
     for (unsigned i = 0; i < l->sources; i++) {
-        if (l->source[i].bytes == bytes && memcmp(l->source[i].name, name, bytes) == 0)
+        if (l->source[i].bytes == bytes && memcmp(l->source[i].name, name.at, bytes) == 0)
             return (uint8_t)i;
     }
     if (l->sources == LOAD_SOURCES_MAX)
         return LOAD_SOURCES_MAX;
-    memcpy(l->source[l->sources].name, name, bytes);
+    memcpy(l->source[l->sources].name, name.at, bytes);
     l->source[l->sources].bytes = bytes;
     return (uint8_t)l->sources++;
 }

@@ -355,6 +355,7 @@ int send_row_check(struct send_events *e, const struct row_fields *f)
 {
     const uint64_t series = XXH3_64bits_withSeed(f->symbol.at, f->symbol.n, f->type) ?: 1;
 
+    row_order_expect(&e->order, series);
     if (e->is_planned) {
         const struct plan_row row = { .fields = f,
                                       .series = series,

@@ -188,7 +188,6 @@ static void batch_begin(struct send_run *r)
         return;
     b->event[0] = memmove(b->data, b->event[i], b->event_bytes[i]);
     b->bytes = b->event_bytes[0] = b->event_bytes[i];
-    memcpy(b->id[0], b->id[i], b->id_bytes[0] = b->id_bytes[i]);
     b->scaled[0] = b->scaled[i];
     b->place = r->events.place;
     b->ordinal = r->ordinal;

@@ -3,7 +3,7 @@
  * them to a file.
  *
  * Thread:  batches come from the caller's, receipts on the client's; totals are under a mutex.
- * Memory:  one small allocation for each batch in flight, and a copy of one with checked trades.
+ * Memory:  a copy of each batch in flight.
  */
 #include "cli/send/send.h"
 
@@ -53,14 +53,16 @@ static uint32_t reason_of(const struct pending *p, size_t i, const struct sluice
 static void receipts_write(struct send_tcp *t, const struct pending *p,
                            const struct sluice_receipt *r)
 {
-    for (size_t i = 0; i < p->n; i++) {
+    for (size_t i = 0, at = 0; i < p->n; at += p->bytes[i++]) {
+        const struct wire id =
+            wire_find(wire_init(p->events + at, p->bytes[i]), sluice_v1_Event_id_tag);
         const struct sluice_outcome none = { 0 };
         const struct sluice_outcome *o = r->status == 0 ? &r->outcome[i] : &none;
 
         if (o->id)
             event_print_id(t->receipts, o->id, o->id_bytes);
         else
-            event_print_id(t->receipts, p->id[i].data, p->id[i].bytes);
+            event_print_id(t->receipts, id.at, wire_left(&id));
         fprintf(t->receipts, " %llu %u %s\n", (unsigned long long)o->index, o->slot,
                 r->status != 0      ? "NO_RECEIPT"
                 : is_stored_only(o) ? "UNCONFIRMED"
@@ -107,8 +109,8 @@ static void receipt_count(struct send_tcp *t, const struct sluice_receipt *r)
 
     if (t->load)
         send_load_receipt(t->load, p, r);
-    if (p->events)
-        repeats_add(&t->load->repeats, p->events, r);
+    if (p->is_judged)
+        repeats_add(&t->load->repeats, p->events, p->bytes, r);
     pthread_mutex_lock(&t->mutex);
     TAILQ_REMOVE(&t->in_flight, p, link);
     if (r->status == 0) {
@@ -432,31 +434,31 @@ static struct pending *pending_make(struct send_tcp *t, const struct send_batch 
 {
     const bool is_checked = t->is_checked || batch->verdict != NULL;
     const bool is_judged = t->load && t->load->via && t->load->can_compare && !t->options->replaces;
-    size_t ids = t->receipts ? n : 0;
+    const bool has_copy = is_checked || is_judged || t->receipts != NULL;
     struct pending *p =
-        malloc(sizeof(*p) + ids * sizeof(p->id[0]) + n * (sizeof *p->source + sizeof *p->scaled) +
-               is_judged * (n * sizeof(uint32_t) + batch->bytes));
-    struct checked *c =
-        is_checked ? calloc(1, sizeof *c + n * sizeof *c->event + batch->bytes) : NULL;
+        malloc(sizeof *p + n * (sizeof *p->bytes + sizeof *p->source + sizeof *p->scaled) +
+               has_copy * batch->bytes);
+    struct checked *c = is_checked ? calloc(1, sizeof *c + n * sizeof *c->event) : NULL;
 
     if (!p || (is_checked && !c)) {
         free(p);
         free(c);
         return NULL;
     }
-    for (size_t i = 0, at = 0; c && i < n; at += c->event[i++].bytes) {
+    p->source = (uint8_t *)(p->bytes + n);
+    p->scaled = (bool *)(p->source + n);
+    p->events = has_copy ? (uint8_t *)(p->scaled + n) : NULL;
+    p->is_judged = is_judged;
+    for (size_t i = 0, at = 0; has_copy && i < n; at += p->bytes[i++]) {
+        p->bytes[i] = (uint32_t)batch->event_bytes[from + i];
+        memcpy(p->events + at, batch->event[from + i], p->bytes[i]);
+    }
+    for (size_t i = 0, at = 0; c && i < n; at += p->bytes[i++]) {
         if (batch->verdict != NULL)
             c->event[i].known = verdict_of_row(&batch->verdict[from + i]);
         c->event[i].is_compared = c->event[i].known.likeness != TRADE_NEW;
-        c->event[i].bytes = batch->event_bytes[from + i];
-        c->event[i].data =
-            memcpy((char *)(c->event + n) + at, batch->event[from + i], c->event[i].bytes);
+        c->event[i].data = p->events + at;
     }
-    p->source = (uint8_t *)(p->id + ids);
-    p->scaled = (bool *)(p->source + n);
-    p->events = is_judged ? (uint8_t *)(p->scaled + n) : NULL;
-    if (is_judged)
-        repeats_pack(p->events, batch->event + from, batch->event_bytes + from, n);
     p->checked = c;
     p->due_ns = batch->due_ns;
     p->place = batch->place;
@@ -467,10 +469,6 @@ static struct pending *pending_make(struct send_tcp *t, const struct send_batch 
     if (t->load)
         send_load_sources(t->load, batch, from, n, p->source);
     memcpy(p->scaled, batch->scaled + from, n * sizeof(p->scaled[0]));
-    for (size_t i = 0; i < ids; i++) {
-        p->id[i].bytes = batch->id_bytes[from + i];
-        memcpy(p->id[i].data, batch->id[from + i], batch->id_bytes[from + i]);
-    }
     pthread_mutex_lock(&t->mutex);
     TAILQ_INSERT_TAIL(&t->in_flight, p, link);
     pthread_mutex_unlock(&t->mutex);
@@ -519,7 +517,7 @@ static int checked_send(struct send_tcp *t, struct pending *p, bool is_new)
 
     for (size_t i = 0; i < p->n; i++) {
         event[i] = c->event[i].data;
-        bytes[i] = c->event[i].bytes;
+        bytes[i] = p->bytes[i];
     }
     int rc = trade_check(&t->check, event, bytes, p->n, !is_new, v);
 

@@ -20,9 +20,8 @@ struct checked {
     bool is_back;    /* the batch came back unstored, and needs a new check; under the mutex */
     struct {
         struct trade_verdict known; /* the event is sent only if this is TRADE_NEW */
-        const void *data;           /* a copy of the event, stored after this array */
-        size_t bytes;
-        bool is_compared; /* `known` comes from send_compare.c, and is final */
+        const void *data;           /* in pending.events */
+        bool is_compared;           /* `known` comes from send_compare.c, and is final */
     } event[];
 };
 
@@ -36,14 +35,12 @@ struct pending {
     struct checked *checked;
     size_t n;
     bool keeps_old_ids;
-    /* These two have n elements, which are stored after id[]. */
+    /* These two have n elements, which are stored after bytes[]. */
     uint8_t *source; /* as send_load_sources() numbers them */
     bool *scaled;
-    uint8_t *events; /* of repeats_pack(); NULL: they are not judged */
-    struct {
-        uint8_t bytes;
-        uint8_t data[SEND_ID_BYTES_MAX];
-    } id[]; /* with a receipts file only */
+    uint8_t *events;  /* a copy, one after the other; NULL if the receipt needs none */
+    bool is_judged;   /* by repeats.h */
+    uint32_t bytes[]; /* of each event in that copy */
 };
 
 struct send_tcp {
