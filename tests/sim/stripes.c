@@ -54,9 +54,9 @@ void stripes_step(struct sim_node *n)
 WRAP(stripe_keys_find);
 int __wrap_stripe_keys_find(struct sealed_kept *kept, const struct sealed_pack *p,
                             const struct pack_stripe *g, const struct dedupe_question *q,
-                            struct neighbours *n, struct entry *ret)
+                            struct neighbours *n, struct damage *d, struct entry *ret)
 {
-    const int found = __real_stripe_keys_find(kept, p, g, q, n, ret);
+    const int found = __real_stripe_keys_find(kept, p, g, q, n, d, ret);
 
     if (found == 1 && n != NULL)
         reach(RARE_DUPLICATE_IN_STRIPE);
