@@ -204,6 +204,22 @@ static void saturating_connections_get_one_short_pause_and_then_backpressure(voi
     assert_in_range(paced, 200 * LOOKS_PER_S, 400 * LOOKS_PER_S);
 }
 
+static void the_pace_settles_at_what_the_jobs_can_do_and_does_not_end(void **state)
+{
+    const uint64_t event_bytes = 168;
+
+    facts.bytes_per_s = 300 * MIB;
+    for (unsigned i = 0; i < 600 * LOOKS_PER_S; i++) {
+        (void)look(1);
+        assert_true(burst.pauses || burst.paces);
+        assert_in_range(burst.paced_per_s, BURST_SLOWEST_PER_S, 8 * BURST_SLOWEST_PER_S);
+        if (burst.paces)
+            facts.bytes_per_s = burst.paced_per_s * event_bytes;
+    }
+    assert_in_range(facts.bytes_per_s, work_bytes_per_s - MIB, work_bytes_per_s + MIB);
+    assert_in_range(facts.backlog_bytes, BURST_PACE_BYTES, BURST_SLOWEST_BYTES);
+}
+
 static void a_steady_load_pauses_only_at_its_start_and_when_it_doubles(void **state)
 {
     facts.bytes_per_s = 20 * MIB;
@@ -295,6 +311,8 @@ int main(void)
         cmocka_unit_test_setup(a_burst_after_a_quiet_time_gets_a_pause_again,
                                begin_with_connections),
         cmocka_unit_test_setup(lost_datagrams_resume_the_pause_and_a_few_others_do_not,
+                               begin_with_connections),
+        cmocka_unit_test_setup(the_pace_settles_at_what_the_jobs_can_do_and_does_not_end,
                                begin_with_connections),
         cmocka_unit_test_setup(a_job_that_never_catches_up_slows_producers_only_for_a_while,
                                begin_with_connections),

@@ -51,12 +51,17 @@ static void note_rate(struct burst *b, const struct burst_facts *f)
     b->looked_ns = f->now_ns;
 }
 
+/* The pace falls with the cube of the backlog. A sudden step to the slowest pace would leave cores
+ * idle while only the job `index` has work. */
 static void decide_pacing(struct burst *b, const struct burst_facts *f)
 {
     const bool is_behind = !b->pauses && f->pacing_bytes > BURST_PACE_BYTES;
+    const bool is_slowest = is_behind && f->pacing_bytes >= BURST_SLOWEST_BYTES;
+    const double room = is_behind ? MAX(BURST_SLOWEST_BYTES / (double)f->pacing_bytes, 1) : 1;
 
-    b->behind_ns = is_behind ? b->behind_ns ?: f->now_ns : 0;
-    b->paces = is_behind && f->now_ns - b->behind_ns < BURST_PACE_NS_MAX;
+    b->slowest_ns = is_slowest ? b->slowest_ns ?: f->now_ns : 0;
+    b->paces = is_slowest ? f->now_ns - b->slowest_ns < BURST_PACE_NS_MAX : is_behind;
+    b->paced_per_s = (uint32_t)(BURST_SLOWEST_PER_S * room * room * room);
     b->idle_looks = b->paces && f->bytes_per_s >= BURST_BYTES_PER_S && f->idle_cores >= 1
                         ? b->idle_looks + 1
                         : 0;

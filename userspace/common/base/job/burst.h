@@ -16,6 +16,8 @@
 #define BURST_DATAGRAMS_PER_S 5000u
 #define BURST_USUAL_NS        (10 * NS_PER_S) /* the usual rate is an average over about so long */
 #define BURST_PACE_BYTES      (96u << 20)     /* of backlog, which the default cache still has */
+#define BURST_SLOWEST_BYTES   (192u << 20)    /* of backlog, at which the pace is slowest */
+#define BURST_SLOWEST_PER_S   100000u         /* events, of all workers together */
 #define BURST_PACE_NS_MAX     (30 * NS_PER_S) /* a job that needs longer rebuilds, or hangs */
 #define BURST_IDLE_LOOKS      10u             /* in a row with paced producers and an idle core */
 #define BURST_DEMAND_NS       (10 * NS_PER_S) /* no pause begins for so long after a demand */
@@ -48,8 +50,8 @@ struct burst {
     bool hurries;  /* that leaves a core idle, so the job `index` should wait for nothing */
     unsigned calm_looks, idle_looks;
     uint64_t looked_ns, opened_ns, barred_until_ns, lossy_until_ns;
-    uint64_t
-        behind_ns; /* since when pacing_bytes exceeds its limit without a pause; 0: it does not */
+    uint32_t paced_per_s; /* events of all workers together, if it paces */
+    uint64_t slowest_ns;  /* since when the backlog calls for the slowest pace; 0: it does not */
     double usual_bytes_per_s;
     uint64_t owed_bytes; /* given_bytes at the end of the last pause */
 };

@@ -25,7 +25,6 @@
 #define BACKLOG_BYTES_MAX  (PARTS_WITHOUT_BYTES_MAX / 4 * 3)
 #define SPARE_BYTES        (2ull << 30) /* a pause needs so much above log.disk_free_bytes_min */
 #define UNSAVED_BYTES_MAX  (512u << 20) /* of indexes that wait for the job `index` */
-#define PACED_EVENTS_PER_S 100000u      /* of all workers together */
 #define NOT_COUNTED        UINT64_MAX
 
 /* Both are NOT_COUNTED while the load is light. */
@@ -204,7 +203,7 @@ static int step(void *arg, struct job *j)
     pauses = burst_decide(&w->burst, &f);
     jobs_pause_until(!pauses ? 0 : is_feigned ? THREAD_FOREVER : f.now_ns + GRANT_NS);
     jobs_pace_until(w->burst.paces ? f.now_ns + GRANT_NS : 0,
-                    PACED_EVENTS_PER_S / MAX(p->workers, 1));
+                    w->burst.paced_per_s / MAX(p->workers, 1));
     if (w->burst.hurries)
         jobs_hurry("index");
     if (pauses || w->burst.paces || is_feigned)
