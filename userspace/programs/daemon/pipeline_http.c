@@ -79,7 +79,7 @@ static void authorize(void *arg, const struct http_request *r, int fd, const str
              who.is_forwarded && who.name[0] == '\0'
                  ? "to read through a proxy, a client needs a reader's token"
              : verdict == AUTH_ANYBODY
-                 ? "without tokens and TLS, only programs on the node's machine may read"
+                 ? "without a token or a certificate, a client may read only on the node's machine"
                  : "the role in this certificate or token may not read events");
     else if (verdict == AUTH_ANYBODY && !http_host_is_own(http_header(r, HEADER_HOST)))
         deny(ret, 403, "without tokens and TLS, the URL has to name localhost or an address");
