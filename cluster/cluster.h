@@ -642,8 +642,8 @@ struct cluster_lack {
 };
 struct cluster_lack cluster_lack(uint32_t lacking);
 /* Commits the end of the upgrade to this release. As cluster_propose_setting(). */
-int64_t cluster_finish_upgrade(struct cluster *c, const sluice_v1_Audit *audit,
-                               char sentence[LOG_ERROR_BYTES]);
+[[nodiscard]] int64_t cluster_finish_upgrade(struct cluster *c, const sluice_v1_Audit *audit,
+                                             char sentence[LOG_ERROR_BYTES]);
 
 /* Highest index that readers may see. Cheap; any thread. */
 uint64_t cluster_commit_index(const struct cluster *c);

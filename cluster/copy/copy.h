@@ -87,7 +87,8 @@ bool log_copy_lacks_end(struct disk *d, char error[LOG_ERROR_BYTES]);
  * nothing else of the node that it comes from (state.h). May be called again, also after another
  * log was copied there. Returns 0, -EEXIST if a node has been started there, or the disk's
  * error. */
-int log_copy_finish(struct disk *d, const uint8_t log_id[COPY_LOG_ID_BYTES], uint64_t term);
+[[nodiscard]] int log_copy_finish(struct disk *d, const uint8_t log_id[COPY_LOG_ID_BYTES],
+                                  uint64_t term);
 
 /* Returns the state of the directory: a finished copy, a copy with which a cluster has begun, or
  * neither. Or returns the disk's error; -ENOENT: no node was started there, and no copy was

@@ -23,7 +23,7 @@ struct copy_pack {
 int copy_pack_open(struct copy_pack *p, struct disk *d, const uint8_t hash_key[HASH_KEY_BYTES],
                    const struct segment_header *h);
 /* Reads the pack back, and durably puts it in the place of what the copy had from there on. */
-int copy_pack_finish(struct copy_pack *p);
+[[nodiscard]] int copy_pack_finish(struct copy_pack *p);
 void copy_pack_close(struct copy_pack *p);
 
 /* Durably drops the segments from name->first on from all other packs. */

@@ -46,7 +46,7 @@ int base_read_key(struct disk *d, struct cipher_key *ret, uint64_t *ret_index);
 /* The last removed record, from the first copy's header alone. Errors as of base_read(). */
 int base_read_index(struct disk *d, uint64_t *ret);
 /* Durable when it returns 0. -ENOSPC and -EDQUOT: nothing was changed. */
-int base_write(struct disk *d, const struct log_base *b);
+[[nodiscard]] int base_write(struct disk *d, const struct log_base *b);
 /* Makes the spare file, with room for state_bytes but at most bytes_max, unless it is there.
  * Blocks while it writes. Returns 0, or the disk's error, which harms nothing. Only the real disk
  * has such a file. */

@@ -85,7 +85,8 @@ struct pack_output {
 int pack_output_open(struct pack_output *o, struct disk *d, const char *temporary);
 struct byte_sink pack_output_sink(struct pack_output *o);
 /* The bytes so far are the pack's from held_from on. The file is durable then, and o->id is set. */
-int pack_output_finish(struct pack_output *o, uint64_t held_from, const char *locator);
+[[nodiscard]] int pack_output_finish(struct pack_output *o, uint64_t held_from,
+                                     const char *locator);
 /* Removes the file if `discard` is set. */
 void pack_output_close(struct pack_output *o, bool discard);
 

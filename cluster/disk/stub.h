@@ -20,16 +20,16 @@
 struct pack;
 
 /* Durable when it returns 0. It reads no frame, and removes the stubs that the new one contains. */
-int stub_write(struct disk *d, const struct pack *p, const struct byte_source *from,
-               const char *locator);
+[[nodiscard]] int stub_write(struct disk *d, const struct pack *p, const struct byte_source *from,
+                             const char *locator);
 /* Like stub_write(), but it removes nothing, and so does not read the directory. */
 int stub_add(struct disk *d, const struct pack *p, const struct byte_source *from,
              const char *locator);
 /* Like stub_write() with all frames, so that the stub needs no bucket. They are verified. */
-int stub_write_whole(struct disk *d, const struct pack *p, const struct byte_source *from,
-                     const char *locator);
+[[nodiscard]] int stub_write_whole(struct disk *d, const struct pack *p,
+                                   const struct byte_source *from, const char *locator);
 
-int stub_remove(struct disk *d, const struct pack_name *name);
+[[nodiscard]] int stub_remove(struct disk *d, const struct pack_name *name);
 
 /* In ascending order. A result of each() other than 0 ends the walk, and is returned. */
 int stub_list(struct disk *d, int (*each)(void *arg, const struct pack_name *name), void *arg);

@@ -207,8 +207,9 @@ void reconcile_close(struct cluster *c);                     /* after log_close(
 /* orphan.c */
 /* Begins to set aside the log's entries from first to last, its end. Returns 0; 1: a file has them,
  * for the same epoch; or a negative errno. */
-int orphan_create(struct cluster *c, uint64_t first, uint64_t last, uint64_t into);
-int orphan_write(struct cluster *c); /* a piece: 1: more; 0: it is done; or an error, and closed */
+[[nodiscard]] int orphan_create(struct cluster *c, uint64_t first, uint64_t last, uint64_t into);
+[[nodiscard]] int
+orphan_write(struct cluster *c); /* a piece: 1: more; 0: it is done; or an error, and closed */
 void orphan_close(struct cluster *c);
 /* Removes a file that an earlier process had begun to write. To be called after a start, before
  * orphan_create(). */

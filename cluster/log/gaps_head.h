@@ -8,7 +8,7 @@
 
 #define GAPS_VERSION 1u
 
-enum gaps_kind {
+enum gaps_kind : uint32_t {
     GAPS_RECEIVED = 1, /* the ranges count like those of a block */
     GAPS_OPEN,         /* the gaps that touch a range are open from now on */
     GAPS_ACCEPT,       /* the open ones among them are closed; producer "" and run 0 mean all */
@@ -21,7 +21,7 @@ enum gaps_kind {
 
 struct gaps_head {
     uint32_t version;
-    uint32_t kind;
+    enum gaps_kind kind;
     uint64_t epoch; /* in another one the entry changes nothing, because that has another log */
     char actor[64]; /* GAPS_ACCEPT */
 };

@@ -43,7 +43,7 @@
 #define CLUSTER_EPOCH_SHIFT 20 /* term = epoch << 20 | counter */
 
 /* Entry types. BARRIER and CHANGE are the engine's, too; the others are its COMMAND. */
-enum log_type {
+enum log_type : uint32_t {
     LOG_EVENTS = 1,    /* a block (cluster/log/block.h) */
     LOG_SETTING = 2,   /* sluice.v1.Setting */
     LOG_GENESIS = 3,   /* sluice.v1.Genesis */
@@ -64,7 +64,7 @@ struct log_record {
     uint64_t index;
     uint64_t term;
     uint64_t time_ns; /* record time: Unix, never below the record before */
-    uint32_t type;    /* enum log_type */
+    enum log_type type;
     uint32_t payload_bytes;
     uint8_t payload_sha256[SHA256_BYTES];
 };
@@ -213,16 +213,16 @@ void log_close(struct log *l);
  * every 100 ms), -EAGAIN (writes_max in flight; or the next segment is needed, and is being
  * prepared or writes are still in flight: call log_do_work() and try again), or the final error.
  * Changes no record. A new, empty log says -EAGAIN until its first segment is prepared. */
-int log_reserve(struct log *l, uint32_t payload_bytes);
+[[nodiscard]] int log_reserve(struct log *l, uint32_t payload_bytes);
 
 /* The same for an entry without events. It may use the room that is kept from events: the rest of
  * the last segment, and disk_free_bytes_min. In a sparse segment, it may block for one
  * write. */
-int log_reserve_own(struct log *l, uint32_t payload_bytes);
+[[nodiscard]] int log_reserve_own(struct log *l, uint32_t payload_bytes);
 
 /* The same for events that another node has admitted. The entry that frees the disk comes after
  * them, so they get that room, too, except for half of disk_free_bytes_min. */
-int log_reserve_fetched(struct log *l, uint32_t payload_bytes);
+[[nodiscard]] int log_reserve_fetched(struct log *l, uint32_t payload_bytes);
 
 /* Is there room for new events? There is none below disk_free_bytes_min. A cramped log has none
  * after LOG_EVENTS_PERCENT of its last segment, or if that is sparse. The answer may be 100 ms old.
@@ -253,7 +253,7 @@ void log_write_seal(struct log_write *w);
  * after an error done never runs, and log_close() ends the borrowing. If the last segment has
  * ended, this begins the next one, which blocks for the disk after a LOG_SEAL, a start or a cut.
  * Returns 0 or the final error. */
-int log_append(struct log *l, struct log_write *w);
+[[nodiscard]] int log_append(struct log *l, struct log_write *w);
 
 /* Hands queued writes to the disk in one submission, collects completions, prepares segments,
  * writes the mark when idle. now_ns is monotonic. Returns the number of things done, or the final
@@ -292,7 +292,7 @@ uint64_t log_content_bytes(const struct log *l); /* without the free room in the
  * or below the origin, or beyond the end), -ENOMEM, -ENOSPC (a sealed segment has given back its
  * unused space, and needs it again; nothing was cut), -EILSEQ (damage below `from`; nothing was
  * cut), or the final error. */
-int log_truncate(struct log *l, uint64_t from);
+[[nodiscard]] int log_truncate(struct log *l, uint64_t from);
 
 /* Removes the segments up to base->index, which is where one of them ends, but not the last one. A
  * durable base (base.h) stands for them. Removes one file in each call. Returns 1, 0 once all are

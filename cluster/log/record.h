@@ -29,7 +29,7 @@ struct record_agreed {
     uint64_t index;
     uint64_t term;
     uint64_t time_ns;
-    uint32_t type;
+    enum log_type type;
     uint32_t payload_bytes;
     uint8_t payload_sha256[SHA256_BYTES];
 };

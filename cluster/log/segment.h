@@ -85,7 +85,7 @@ void segment_name(const struct segment *s, char ret[SEGMENT_NAME_BYTES]);
  * the segment changes. This function returns 1 when there was one (sync_dir() is the caller's), 0,
  * or the disk's error. */
 void segment_index_name(const struct segment *s, char ret[SEGMENT_NAME_BYTES]);
-int segment_index_remove(const struct segment *s, struct disk *d);
+[[nodiscard]] int segment_index_remove(const struct segment *s, struct disk *d);
 
 /* Returns 1 for a segment's name, 0 for another kind of file, or -EINVAL for an invalid name
  * `*.seg`. */

@@ -37,7 +37,7 @@ int twoslot_open(struct twoslot *t, struct disk *d, const char *name, uint32_t m
 /* The value is durable in both slots when it returns 0. Any error is final for the node. bytes may
  * be more than when the file was opened. From then on it has to be opened with the new size, also
  * after a crash between the two slots. */
-int twoslot_write(struct twoslot *t, const void *payload, size_t bytes);
+[[nodiscard]] int twoslot_write(struct twoslot *t, const void *payload, size_t bytes);
 /* The same through the disk's queue. Until t->writing is false, no other call may follow. */
 void twoslot_begin(struct twoslot *t, const void *payload, size_t bytes);
 void twoslot_close(struct twoslot *t);

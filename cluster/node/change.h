@@ -26,7 +26,7 @@ int change_members(struct cluster *c, struct members *ret);
 int change_end(struct cluster *c, int result, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Returns 1 when the entry of p is in the log, 0 when there is no room yet, or an error. */
-int change_append(struct cluster *c, struct proposal *p);
+[[nodiscard]] int change_append(struct cluster *c, struct proposal *p);
 /* Appends the new configuration. Returns CHANGE_WAITS, until it is committed, or an error. */
 int change_submit(struct cluster *c, const struct members *to);
 /* May the members change now? Node `except` may be dead. Otherwise change.waits says why not. */

@@ -109,8 +109,9 @@ bool node_disk_is_full(struct cluster *c); /* as far as it knows, and asks again
  * empty. */
 sluice_v1_FaultKind node_describe_delay(const struct cluster *c, char ret[CLUSTER_DELAY_BYTES]);
 /* A node that gets its environment from the caller: for cluster.c, and tests. */
-struct cluster *node_new(const struct cluster_config *config, const struct cluster_app *app,
-                         const struct node_environment *environment);
+[[nodiscard]] struct cluster *node_new(const struct cluster_config *config,
+                                       const struct cluster_app *app,
+                                       const struct node_environment *environment);
 void node_free(struct cluster *c);
 
 /* change_request.c */
@@ -153,7 +154,8 @@ int found_take(struct cluster *c, const sluice_v1_Bootstrap *b, char sentence[LO
 void found_tell(struct cluster *c, sluice_v1_NodeStatus *ret);
 
 /* grow.c */
-int grow_turn(struct cluster *c, uint64_t now_ns); /* the work done or a negative errno */
+[[nodiscard]] int grow_turn(struct cluster *c,
+                            uint64_t now_ns); /* the work done or a negative errno */
 uint64_t grow_deadline_ns(const struct cluster *c, uint64_t now_ns);
 
 /* node_call.c */

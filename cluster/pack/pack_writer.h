@@ -74,6 +74,6 @@ int pack_writer_outline(struct pack_writer *w, const struct pack *p, const struc
 uint64_t pack_writer_bytes(struct pack_writer *w);
 
 /* Writes the directory. ret may be NULL. */
-int pack_writer_finish(struct pack_writer *w, struct pack_range *ret);
+[[nodiscard]] int pack_writer_finish(struct pack_writer *w, struct pack_range *ret);
 
 #endif

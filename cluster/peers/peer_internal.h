@@ -31,8 +31,9 @@ struct peer_link {
 };
 
 /* Takes fd, also on failure. Returns NULL when there is no memory. */
-struct peer_link *link_new(struct peers *p, int fd, bool server,
-                           void (*ready)(struct peer_link *l, int events), void *owner);
+[[nodiscard]] struct peer_link *link_new(struct peers *p, int fd, bool server,
+                                         void (*ready)(struct peer_link *l, int events),
+                                         void *owner);
 /* Finds out the address of the other side. */
 void link_peer(struct peer_link *l);
 void link_close(struct peer_link *l);
@@ -40,7 +41,7 @@ void link_poll(struct peer_link *l, int events);
 /* 0: done. -EAGAIN, and the link polls for what it needs. */
 int link_handshake(struct peer_link *l);
 ssize_t link_read(struct peer_link *l, void *buf, size_t n); /* 0: the end */
-ssize_t link_writev(struct peer_link *l, const struct iovec *iov, int n);
+[[nodiscard]] ssize_t link_writev(struct peer_link *l, const struct iovec *iov, int n);
 /* What an error of one of these means. */
 const char *link_error(const struct peer_link *l, ssize_t e);
 /* After the TLS handshake: is it the node with this id? node 0: any node. Returns NULL or what is
@@ -119,7 +120,7 @@ struct peer_out {
     uint64_t clone_until_ns; /* until then it counts as running twice */
 };
 
-struct peer_out *out_new(struct peers *p);
+[[nodiscard]] struct peer_out *out_new(struct peers *p);
 void out_free(struct peer_out *o);
 /* Closes the connection, and forgets what waits. error: one sentence; NULL: nobody needs to know.
  */

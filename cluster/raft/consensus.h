@@ -333,7 +333,7 @@ int forget_open(struct cluster *c);
 /* The state at the base, which must exist. */
 int forget_read_state(struct cluster *c, struct cluster_checkpoint *ret);
 /* Writes a new base. The log must be opened anew with it, or know it (log_prune()). */
-int forget_write_base(struct cluster *c, struct cluster_checkpoint *k);
+[[nodiscard]] int forget_write_base(struct cluster *c, struct cluster_checkpoint *k);
 /* A running node takes the base of another one, since its own old segments are damaged. Returns 1,
  * or 0: it cannot, for now. */
 int forget_take(struct cluster *c, struct cluster_checkpoint *k);
@@ -382,7 +382,7 @@ int entry_cache_get(const struct cluster *c, uint64_t index, struct peer_entry *
 
 /* state.c */
 int state_open(struct cluster *c);
-int state_write(struct cluster *c);
+[[nodiscard]] int state_write(struct cluster *c);
 /* The term of entry 1, the same on all nodes that begin a cluster; this node is in it then, or in a
  * later one. */
 int state_first_term(struct cluster *c, uint64_t *ret);
@@ -567,7 +567,7 @@ int propose_cut(struct cluster *c, uint64_t from);
 void propose_abandon(struct cluster *c);
 /* Takes p. -EAGAIN and -ENOSPC leave it to the caller. */
 int propose_entry(struct cluster *c, struct proposal *p);
-struct proposal *proposal_new(enum log_type type, const void *payload, size_t bytes);
+[[nodiscard]] struct proposal *proposal_new(enum log_type type, const void *payload, size_t bytes);
 /* An entry as another node's log has it. */
 struct proposal *proposal_copy(const struct log_record *r, const struct peer_entry *entry);
 void proposal_free(struct proposal *p);

@@ -50,7 +50,7 @@ static inline uint32_t peer_place_next(uint32_t place)
     return (place & ~PEER_PLACE_FIRST) % (PEER_PLACE_FIRST - 1) + 1;
 }
 
-enum peer_outcome {
+enum peer_outcome : uint32_t {
     PEER_DECIDED = 1,    /* committed, but for the exceptions */
     PEER_AGAIN = 2,      /* not taken, or cut again: by whoever leads, later */
     PEER_DISK_FULL = 3,  /* refused */
@@ -63,7 +63,7 @@ struct peer_forwarded {
     uint64_t process, id;
     uint64_t index, term; /* 0: nothing of it is in the log */
     uint32_t events, accepted;
-    uint32_t outcome; /* enum peer_outcome; of the others than DECIDED the rest is 0 */
+    enum peer_outcome outcome; /* unless it is DECIDED, the rest is 0 */
     uint32_t exceptions;
 };
 static_assert(sizeof(struct peer_forwarded) == 48, "sent");

@@ -69,7 +69,7 @@ static_assert(PEER_BODY_MAX >= PEER_APPEND_HEAD_MAX + PEER_PAYLOAD_MAX,
               "a single entry can always be sent");
 static_assert(PEER_PAYLOAD_MAX % 8 == 0, "what follows a payload is aligned, too");
 
-enum peer_type {
+enum peer_type : uint16_t {
     PEER_HELLO = 1,
     PEER_WELCOME = 2,
     PEER_REFUSE = 3,
@@ -104,7 +104,7 @@ static_assert(PEER_TYPE_END <= 32, "a set of types is 32 bits");
 struct peer_header {
     uint32_t magic;
     uint32_t crc; /* of all that follows */
-    uint16_t type;
+    enum peer_type type;
     uint16_t flags; /* 0 */
     uint32_t body_bytes;
     uint32_t head_bytes;

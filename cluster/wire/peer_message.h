@@ -66,7 +66,7 @@ struct peer_entry {
 struct peer_wire_entry {
     uint64_t term;
     uint64_t time_ns;
-    uint32_t type; /* enum log_type */
+    enum log_type type;
     uint32_t payload_bytes;
     uint32_t payload_crc;
     uint32_t zstd_bytes;
@@ -86,9 +86,10 @@ unsigned peer_entries_fit(const struct peer_entry *entry, unsigned n);
 /* Writes header and head to buf (aligned to 8) and fills iov: buf first, then the payloads that are
  * not empty. m->n_entries entries of entry[] are sent, m->entries is not looked at. Returns the
  * number of iovecs (at most 1 + m->n_entries), or an error. */
-int peer_encode_append_entries(void *buf, size_t cap, uint64_t epoch,
-                               const struct raft_append_entries *m, const struct peer_entry *entry,
-                               struct iovec *iov, unsigned iov_max);
+[[nodiscard]] int peer_encode_append_entries(void *buf, size_t cap, uint64_t epoch,
+                                             const struct raft_append_entries *m,
+                                             const struct peer_entry *entry, struct iovec *iov,
+                                             unsigned iov_max);
 
 /* Every other message of the engine: writes the whole frame to buf (aligned to 8; PEER_HEADER_BYTES
  * + PEER_HEAD_MAX are enough for any). Returns its size, or an error. */

@@ -27,7 +27,7 @@
 #define PEER_RECOVER_AUDIT_MAX 1024u
 #define PEER_RECOVER_EPOCH_MAX (1ull << 43) /* a term has 44 bits for it */
 
-enum recover_step {
+enum recover_step : uint16_t {
     RECOVER_LOOK = 1,
     RECOVER_PROMISE = 2,
     RECOVER_COPY = 3,
@@ -36,7 +36,7 @@ enum recover_step {
 
 /* The fields of an answer: the log's end in index, term, digest. */
 struct peer_recover {
-    uint16_t step;   /* enum recover_step */
+    enum recover_step step;
     uint16_t answer; /* 0: a request */
     int32_t status;  /* of an answer: 0, or a negative errno */
     uint64_t epoch, attempt;

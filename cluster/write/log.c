@@ -254,7 +254,7 @@ void log_close(struct log *l)
     while (l->disk->ops->poll(l->disk, true) > 0) {
     }
     if (l->error == 0 && l->mark_file.page != NULL && mark_is_due(l))
-        log_mark_write(l, l->persisted, 0);
+        (void)log_mark_write(l, l->persisted, 0); /* an older mark is true, too */
     prepare_fini(l);
     if (l->tail.file >= 0)
         l->disk->ops->close(l->disk, l->tail.file);

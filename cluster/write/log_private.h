@@ -91,7 +91,7 @@ struct log {
 
 /* log.c. Makes e the final error, unless there is one. Returns the final error. */
 int log_fail(struct log *l, int e);
-int log_mark_write(struct log *l, uint64_t durable, uint64_t cut_from);
+[[nodiscard]] int log_mark_write(struct log *l, uint64_t durable, uint64_t cut_from);
 /* Reports durable records in index order, each when all before it are durable, too. */
 void log_report(struct log *l);
 

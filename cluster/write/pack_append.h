@@ -22,9 +22,9 @@ struct pack_append {
 /* The place behind the last segment within the name. */
 struct log_origin pack_append_end(const struct pack_append *a);
 /* Does the name stand for whole segments, which continue the log's segments and its chain? */
-bool pack_append_fits(const struct log *l, const struct pack_append *a);
+[[nodiscard]] bool pack_append_fits(const struct log *l, const struct pack_append *a);
 /* The pack must fit, and all records of the log must be durable. Returns 0, an error after which
  * nothing has changed, or the log's final error. */
-int pack_append(struct log *l, const struct pack_append *a);
+[[nodiscard]] int pack_append(struct log *l, const struct pack_append *a);
 
 #endif

@@ -53,8 +53,8 @@ struct pack_job {
  * set the origin and the pace of ret->request. */
 int pack_job_plan(struct pack_job *ret, struct disk *d, struct pack_policy *policy);
 /* The pack is written to `to`, which only differs from `from` for a copy of the log. */
-int pack_job_write(struct pack_job *j, struct disk *from, struct disk *to,
-                   const uint8_t hash_key[HASH_KEY_BYTES]);
+[[nodiscard]] int pack_job_write(struct pack_job *j, struct disk *from, struct disk *to,
+                                 const uint8_t hash_key[HASH_KEY_BYTES]);
 /* Only gives the written pack its name, not yet durably. For a log that is not open. */
 int pack_job_name(const struct pack_job *j, struct disk *d);
 /* -ESTALE: the log has lost or changed these segments meanwhile. */

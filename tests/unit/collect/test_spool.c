@@ -93,7 +93,7 @@ static void it_is_bounded_and_keeps_what_is_not_released(void **state)
     spool_release(&s, 2 * RECORD_BYTES);
     assert_int_equal(files(false), 4);
     append("f");
-    spool_sync(&s);
+    assert_int_equal(spool_sync(&s), 0);
     reopen(ROOM);
     assert_string_equal(contents(), "cdf");
     spool_release(&s, s.end);
@@ -225,7 +225,7 @@ static void segments_stay_while_the_summary_cannot_be_saved(void **state)
     assert_int_equal(s.disk_error, -ENOSPC);
     append("c");
     assert_int_equal(files(false), 4); /* and none is added */
-    spool_sync(&s);
+    assert_int_equal(spool_sync(&s), 0);
     append("d");
     spool_release(&s, s.released);
     assert_int_equal(files(false), 4);

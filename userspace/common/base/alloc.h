@@ -6,6 +6,7 @@
 #ifndef SLUICE_BASE_ALLOC_H
 #define SLUICE_BASE_ALLOC_H
 
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -14,7 +15,7 @@
 #define ALLOC_ALIGNED(type) ((type *)alloc_aligned(alignof(type), sizeof(type)))
 
 /* `bytes` is a multiple of `align`, a power of two, as the size of a type is. */
-static inline void *alloc_aligned(size_t align, size_t bytes)
+[[nodiscard]] static inline void *alloc_aligned(size_t align, size_t bytes)
 {
     void *p = aligned_alloc(align, bytes);
 
@@ -25,13 +26,15 @@ static inline void *alloc_aligned(size_t align, size_t bytes)
 
 /* For free(). Large memory comes in large pages if the system has them, because a page fault for
  * each 4 KiB may cost more than writing to it. */
-static inline void *alloc_large(size_t bytes)
+[[nodiscard]] static inline void *alloc_large(size_t bytes)
 {
     void *p;
 
     if (bytes < ALLOC_LARGE_BYTES)
         return malloc(bytes > 0 ? bytes : 1);
-    bytes = (bytes + ALLOC_LARGE_BYTES - 1) & ~(size_t)(ALLOC_LARGE_BYTES - 1);
+    if (ckd_add(&bytes, bytes, ALLOC_LARGE_BYTES - 1))
+        return NULL;
+    bytes &= ~(size_t)(ALLOC_LARGE_BYTES - 1);
     p = aligned_alloc(ALLOC_LARGE_BYTES, bytes);
     if (p != NULL)
         (void)madvise(p, bytes, MADV_HUGEPAGE);
@@ -40,7 +43,7 @@ static inline void *alloc_large(size_t bytes)
 
 /* Moves `used` bytes at p, which it frees, to a place with room for `bytes`. NULL: no memory, and p
  * stays. */
-static inline void *alloc_larger(void *p, size_t used, size_t bytes)
+[[nodiscard]] static inline void *alloc_larger(void *p, size_t used, size_t bytes)
 {
     void *more = alloc_large(bytes);
 
@@ -55,13 +58,15 @@ static inline void *alloc_larger(void *p, size_t used, size_t bytes)
 /* For ALLOC_GROW(). Returns the array's new room, or the old one if there is no memory. */
 static inline size_t alloc_grow(void *array_at, size_t each, size_t room, size_t wanted)
 {
-    size_t more = room > 0 ? 2 * room : 32;
+    size_t more = room > 0 ? 2 * room : 32, bytes;
     void *array;
 
     more = more > wanted ? more : wanted;
+    if (ckd_mul(&bytes, more, each))
+        return room;
     memcpy(&array, array_at, sizeof array);
     /* cppcheck-suppress memleakOnRealloc ; `array` is a copy, and the caller keeps its pointer */
-    array = realloc(array, more * each);
+    array = realloc(array, bytes);
     if (array == NULL)
         return room;
     memcpy(array_at, &array, sizeof array);
@@ -76,7 +81,7 @@ static inline size_t alloc_grow(void *array_at, size_t each, size_t room, size_t
      ((room) = alloc_grow(&(array), sizeof *(array), (room), (wanted))) >= (wanted))
 
 /* Zeroed pages, for alloc_unmap(); NULL without memory. flags is 0 or MAP_NORESERVE. */
-static inline void *alloc_map(size_t bytes, int flags)
+[[nodiscard]] static inline void *alloc_map(size_t bytes, int flags)
 {
     void *p = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | flags, -1, 0);
 
@@ -94,7 +99,7 @@ static inline void alloc_unmap(void *p, size_t bytes)
  * write to all of it, and each new thread may get another of malloc's arenas, which keeps it
  * after free(). These zeroed pages use memory only once they are written, and only until
  * alloc_sparse_free(). Returns NULL without memory. */
-static inline void *alloc_sparse(size_t bytes)
+[[nodiscard]] static inline void *alloc_sparse(size_t bytes)
 {
 #ifdef __SANITIZE_ADDRESS__ /* it checks only the heap */
     return calloc(1, bytes);

@@ -35,15 +35,15 @@ enum file_op {
 typedef int (*file_fault_fn)(enum file_op op, int fd);
 extern file_fault_fn file_fault;
 
-int file_create(int dirfd, const char *name); /* replaces; returns a descriptor */
-int file_allocate(int fd, uint64_t bytes);    /* 0 if the system does not support it */
-int file_write(int fd, const void *buf, size_t bytes, uint64_t offset);
-int file_truncate(int fd, uint64_t bytes);
-int file_sync(int fd);
-int file_rename(int dirfd, const char *from, const char *to);
-int file_remove(int dirfd, const char *name); /* 0 also if there is no such file */
-int file_sync_dir(int dirfd);
-int file_sync_path(int dirfd, const char *directory); /* returns the error as it is */
+[[nodiscard]] int file_create(int dirfd, const char *name); /* replaces; returns a descriptor */
+[[nodiscard]] int file_allocate(int fd, uint64_t bytes); /* 0 if the system does not support it */
+[[nodiscard]] int file_write(int fd, const void *buf, size_t bytes, uint64_t offset);
+[[nodiscard]] int file_truncate(int fd, uint64_t bytes);
+[[nodiscard]] int file_sync(int fd);
+[[nodiscard]] int file_rename(int dirfd, const char *from, const char *to);
+[[nodiscard]] int file_remove(int dirfd, const char *name); /* 0 also if there is no such file */
+[[nodiscard]] int file_sync_dir(int dirfd);
+[[nodiscard]] int file_sync_path(int dirfd, const char *directory); /* returns the error as it is */
 
 /* Hands a large file to the disk in small pieces, one at a time, so that no append to the log waits
  * behind all of it. The pieces grow if the disk is slow or busy. It begins as zeros. */
@@ -52,16 +52,17 @@ struct file_pace {
 };
 
 /* After an error, all that was written since the last sync may be lost: give the file up. */
-int file_write_paced(struct file_pace *p, int fd, const void *buf, size_t bytes, uint64_t offset);
+[[nodiscard]] int file_write_paced(struct file_pace *p, int fd, const void *buf, size_t bytes,
+                                   uint64_t offset);
 
 /* Renames a file within its directory, and syncs the directory. */
-int file_rename_durably(int dirfd, const char *from, const char *to);
+[[nodiscard]] int file_rename_durably(int dirfd, const char *from, const char *to);
 /* Writes the file `temporary` in the same directory, and renames it to `name`. After a power cut,
  * the name has the whole old content or the whole new one. A failure leaves the old one, unless the
  * directory cannot be synced. With `durably`, the new one is certain on return, which costs another
  * sync. */
-int file_replace(int dirfd, const char *temporary, const char *name, const void *buf, size_t bytes,
-                 bool durably);
+[[nodiscard]] int file_replace(int dirfd, const char *temporary, const char *name, const void *buf,
+                               size_t bytes, bool durably);
 
 /* Reads exactly bytes; -EILSEQ when the file is too short. */
 int file_read(int fd, void *buf, size_t bytes, uint64_t offset);

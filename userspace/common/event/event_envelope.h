@@ -48,7 +48,7 @@ struct value envelope_added_value(struct event_view *v, unsigned added);
 bool envelope_adds(struct event_view *v);
 /* Do they take the place of the producer's members of these names? They do for an event with the
  * time of arrival. Other events get only those that they lack. */
-bool envelope_added_replace(struct event_view *v);
+[[nodiscard]] bool envelope_added_replace(struct event_view *v);
 
 /* Until this is called, the defaults are those of a new cluster. */
 void envelope_defaults_set(const struct settings *s);

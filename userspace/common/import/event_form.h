@@ -174,7 +174,7 @@ int form_json_set(struct form *f, struct json_slice *ret, const char *name, cons
 int form_other_set(struct form *f, const char *name, size_t bytes);
 /* Applies the scales, refuses trades, quotes and levels that have no price, and takes the type from
  * the detail when it was not given. */
-int form_finish(struct form *f);
+[[nodiscard]] int form_finish(struct form *f);
 /* "ns", "us", "ms", "s". False: none of them. */
 bool form_time_unit(const char *name, enum form_time_unit *ret);
 /* "value", "scaled". */

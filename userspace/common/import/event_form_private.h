@@ -84,7 +84,7 @@ static inline uint64_t form_integer(const struct form_field *f, const void *at)
 int form_number_set(struct form *f, const struct form_field *field, void *at, const char *text,
                     size_t bytes);
 /* All prices and sizes are there: into the event with them. */
-int form_numbers_finish(struct form *f);
+[[nodiscard]] int form_numbers_finish(struct form *f);
 
 /* event_length.c: the nanoseconds of a number with a unit, for a bar that begins at this time.
  * Returns 0 if the text is no length. */

@@ -45,7 +45,7 @@ static inline struct slot *slots_find(const struct slots *s, uint64_t key)
 }
 
 /* Doubles the table, or makes the first one. */
-static inline bool slots_grow(struct slots *s)
+[[nodiscard]] static inline bool slots_grow(struct slots *s)
 {
     struct slots more = { .used = s->used, .bits = s->bits > 0 ? s->bits + 1 : 4 };
 

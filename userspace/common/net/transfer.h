@@ -131,7 +131,7 @@ struct transfer *transfer_pool_take(struct transfer_pool *p, int *ret_result);
 int transfer_connect(struct transfer_pool *p, struct transfer *x, struct transfer_request *r);
 /* Both return the bytes, -EAGAIN or -EIO. Wait for the socket only after -EAGAIN. */
 ssize_t transfer_read(struct transfer *x, void *ret, size_t bytes);
-ssize_t transfer_write(struct transfer *x, const void *data, size_t bytes);
+[[nodiscard]] ssize_t transfer_write(struct transfer *x, const void *data, size_t bytes);
 void transfer_read_ahead(struct transfer *x); /* has an effect only after the first read */
 
 #endif

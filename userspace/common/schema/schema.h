@@ -240,7 +240,7 @@ bool schema_declare(struct schema *s, struct schema_field *f, struct body_cell v
 /* Have two revisions of a field the same declared default, or both none? */
 bool schema_declare_alike(const struct schema_field *a, const struct schema_field *b);
 /* Checks the fields, and links them. Returns 0, or -EINVAL and a sentence that names a field. */
-int schema_finish(struct schema *s, char error[SCHEMA_ERROR_BYTES]);
+[[nodiscard]] int schema_finish(struct schema *s, char error[SCHEMA_ERROR_BYTES]);
 
 /* Reads and finishes a stored schema. Returns 0, -EINVAL with a sentence, or -ENOMEM. */
 int schema_read(struct schema **ret, const char *json, char error[SCHEMA_ERROR_BYTES]);
@@ -251,6 +251,6 @@ struct schema_head {
 };
 struct schema_head schema_head(const char *json);
 /* Returns 0, -ENOMEM, or -EMSGSIZE if it has more than SCHEMA_BYTES_MAX. */
-int schema_write(char ret[SCHEMA_BYTES_MAX + 1], const struct schema *s);
+[[nodiscard]] int schema_write(char ret[SCHEMA_BYTES_MAX + 1], const struct schema *s);
 
 #endif

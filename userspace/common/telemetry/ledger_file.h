@@ -34,6 +34,7 @@ int ledger_file_open(struct ledger_file *f, const char *dir, struct ledger *ret,
                      uint64_t *ret_since_ns, uint64_t *ret_lost);
 
 /* Writes nothing if the file has this account already. */
-int ledger_file_save(struct ledger_file *f, const struct ledger *l, uint64_t since_ns, bool closed);
+[[nodiscard]] int ledger_file_save(struct ledger_file *f, const struct ledger *l, uint64_t since_ns,
+                                   bool closed);
 
 #endif

@@ -127,7 +127,8 @@ bool withdrawal_covers(const struct withdrawal *w, const struct withdrawal *othe
 int withdrawn_change(const struct withdrawn *list, const sluice_v1_Setting *setting, uint64_t index,
                      struct withdrawn **ret);
 /* The same for a list that nobody else uses, which it replaces. */
-int withdrawn_replace(struct withdrawn **list, const sluice_v1_Setting *setting, uint64_t index);
+[[nodiscard]] int withdrawn_replace(struct withdrawn **list, const sluice_v1_Setting *setting,
+                                    uint64_t index);
 
 /* What a LOG_SETTING asks to add. If two requests compete for a number, the later entry changes
  * nothing, and only the time tells them apart. */

@@ -249,7 +249,7 @@ static void feed_report(void *feed)
         if (!f->misses_cluster)
             progress_report(f, &r);
         if (is_ending || f->spool.released < earlier_end) /* else the cluster is as quick */
-            spool_sync(&f->spool);
+            (void)spool_sync(&f->spool); /* the next turn reports spool.disk_error */
         last_ns = is_ending ? MIN(last_ns, now_ns + DRAIN_NS) : last_ns;
         if (is_ending && (spool_bytes(&f->spool) == 0 || f->misses_cluster || now_ns > last_ns))
             break;

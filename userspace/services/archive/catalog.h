@@ -137,25 +137,29 @@ void catalog_fini(struct catalog *c);
 
 /* Writes one of an object's files. A file that exists
  * already is no error. */
-int catalog_write(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
-                  enum catalog_file file, const void *data, size_t bytes);
+[[nodiscard]] int catalog_write(struct bucket *b, struct bucket_call *call,
+                                const struct catalog_object *o, enum catalog_file file,
+                                const void *data, size_t bytes);
 /* Records that `node` has verified this version of the pack. */
-int catalog_write_entry(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
-                        const struct bucket_object *pack, unsigned node);
+[[nodiscard]] int catalog_write_entry(struct bucket *b, struct bucket_call *call,
+                                      const struct catalog_object *o,
+                                      const struct bucket_object *pack, unsigned node);
 /* Finds the version of the pack that was verified, or else the newest one. */
 int catalog_locate(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
                    struct bucket_object *ret);
 /* Removes one of an object's files; with `versions`, all its versions. */
-int catalog_remove(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
-                   enum catalog_file file, bool versions);
+[[nodiscard]] int catalog_remove(struct bucket *b, struct bucket_call *call,
+                                 const struct catalog_object *o, enum catalog_file file,
+                                 bool versions);
 /* Removes all versions of a name, also those behind a delete marker. */
-int catalog_remove_versions(struct bucket *b, struct bucket_call *call, const char *name);
+[[nodiscard]] int catalog_remove_versions(struct bucket *b, struct bucket_call *call,
+                                          const char *name);
 
-int catalog_write_lost(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
-                       uint64_t bytes);
+[[nodiscard]] int catalog_write_lost(struct bucket *b, struct bucket_call *call,
+                                     const struct catalog_object *o, uint64_t bytes);
 /* Only a mark that was listed is replaced. The reader gives 0 for a missing or damaged one. */
-int catalog_write_gone(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
-                       uint64_t since_s);
+[[nodiscard]] int catalog_write_gone(struct bucket *b, struct bucket_call *call,
+                                     const struct catalog_object *o, uint64_t since_s);
 int catalog_read_gone(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
                       uint64_t *ret_since_s);
 
@@ -166,8 +170,10 @@ struct catalog_head catalog_head_parse(const void *text, size_t bytes);
 int catalog_read_head(struct bucket *b, struct bucket_call *call, struct catalog_head *ret,
                       uint64_t *ret_oldest);
 /* A head of this number that exists already stays, and is no error. */
-int catalog_create_head(struct bucket *b, struct bucket_call *call, const struct catalog_head *h);
-int catalog_remove_head(struct bucket *b, struct bucket_call *call, uint64_t number, bool versions);
+[[nodiscard]] int catalog_create_head(struct bucket *b, struct bucket_call *call,
+                                      const struct catalog_head *h);
+[[nodiscard]] int catalog_remove_head(struct bucket *b, struct bucket_call *call, uint64_t number,
+                                      bool versions);
 
 /* Reads whose archive the bucket has. -ENOENT: it has none. */
 int catalog_read_owner(struct bucket *b, struct bucket_call *call, uint8_t ret_cluster_id[16]);
@@ -179,7 +185,7 @@ int catalog_refuse_other(struct bucket *b, struct bucket_call *call, const uint8
 /* Makes an empty bucket this cluster's, and checks again. */
 int catalog_claim(struct bucket *b, struct bucket_call *call, const uint8_t cluster_id[16]);
 /* Notes the log's first record. The reader gives 0 if there is no such note. */
-int catalog_write_first(struct bucket *b, struct bucket_call *call, uint64_t first);
+[[nodiscard]] int catalog_write_first(struct bucket *b, struct bucket_call *call, uint64_t first);
 int catalog_read_first(struct bucket *b, struct bucket_call *call, uint64_t *ret);
 /* From now on, nodes without keys refuse the archive. */
 int catalog_require_keys(struct bucket *b, struct bucket_call *call);

@@ -21,8 +21,9 @@ struct locator {
 };
 
 /* Returns 0, or -ENAMETOOLONG with a sentence. */
-int locator_write(char *ret, size_t bytes, const struct bucket *b, struct bucket_call *call,
-                  const struct bucket_object *o, uint64_t fetched_until_s);
+[[nodiscard]] int locator_write(char *ret, size_t bytes, const struct bucket *b,
+                                struct bucket_call *call, const struct bucket_object *o,
+                                uint64_t fetched_until_s);
 /* Returns 0 or -EINVAL. */
 int locator_read(const char *text, struct locator *ret);
 

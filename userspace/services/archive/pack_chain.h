@@ -77,7 +77,8 @@ size_t pack_chain_first_local(const struct pack_chain *c, size_t last);
 size_t pack_chain_state_link(const struct pack_chain *c, size_t link);
 /* Makes a log of the links first..last, as local packs after a base. The base says that the links
  * before them are archived. */
-int pack_chain_write_log(struct pack_chain *c, struct disk *d, size_t first, size_t last);
+[[nodiscard]] int pack_chain_write_log(struct pack_chain *c, struct disk *d, size_t first,
+                                       size_t last);
 
 struct pack_chain_stub {
     size_t link;
@@ -86,8 +87,8 @@ struct pack_chain_stub {
 };
 /* Writes the stubs that a node needs, in this order, each durably before the next. The stub of a
  * recent pack has all its frames, because a cluster that still runs removes that pack soon. */
-int pack_chain_write_stubs(struct pack_chain *c, struct disk *d,
-                           const struct pack_chain_stub *stubs, size_t n);
+[[nodiscard]] int pack_chain_write_stubs(struct pack_chain *c, struct disk *d,
+                                         const struct pack_chain_stub *stubs, size_t n);
 /* The link below `end` for which this stub was written, or -1. */
 ssize_t pack_chain_find_stub(const struct pack_chain *c, struct disk *d, const char *file,
                              size_t end);
@@ -99,7 +100,7 @@ int pack_chain_find_first(struct pack_chain *c, const struct catalog *catalog, u
 /* For pack_chain.c: closes a struct object_reader, as the release() of a prefetch_list. */
 void pack_chain_release(void *reader);
 /* For pack_chain.c: writes the bytes of an open pack from held_from on. */
-int pack_chain_write_file(struct pack_chain *c, struct disk *d, struct object_reader *r,
-                          uint64_t held_from);
+[[nodiscard]] int pack_chain_write_file(struct pack_chain *c, struct disk *d,
+                                        struct object_reader *r, uint64_t held_from);
 
 #endif

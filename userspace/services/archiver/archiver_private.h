@@ -168,8 +168,8 @@ int archiver_lacks_proof(struct archiver *a, const struct catalog_object *o);
 int archiver_accept_loss(struct archiver *a, struct bucket_call *call,
                          const sluice_v1_ArchiveRequest *request, sluice_v1_ArchivePack *ret);
 /* Writes the tail and the mark of a lost pack, from the stub of exactly these records. */
-int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t first,
-                        uint64_t last);
+[[nodiscard]] int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t first,
+                                      uint64_t last);
 /* The events of a pack, without those that it shares with the one before it, which may be NULL. */
 uint64_t archiver_events_after(const struct catalog_object *before, const struct catalog_object *o);
 /* For the job: the entry that tells of a loss may have failed, or a failover may have cut it. */
@@ -179,7 +179,7 @@ int archiver_repeat_loss(struct archiver *a);
 void archiver_rehearse(struct archiver *a);
 
 /* removal.c. Returns the seconds after which the pack can be removed; 0: it is gone. */
-int64_t archiver_remove(struct archiver *a, struct catalog_object *o);
+[[nodiscard]] int64_t archiver_remove(struct archiver *a, struct catalog_object *o);
 int archiver_bring_back(struct archiver *a, struct catalog_object *o);
 /* For a job that has nothing else to do. Removes needless packs that lie behind delete markers.
  * Returns whether there are more. */
@@ -232,7 +232,8 @@ void archiver_renew_stubs(struct archiver *a, uint64_t suspect);
 /* Asks the other members for the first stub that the bucket cannot give. Returns 1 if it came. */
 int archiver_borrow_stub(struct archiver *a);
 /* With a time, the stub keeps the whole pack until then. */
-int archiver_write_stub(struct archiver *a, struct bucket *b, struct bucket_call *call,
-                        const struct catalog_object *o, uint64_t fetched_until_s);
+[[nodiscard]] int archiver_write_stub(struct archiver *a, struct bucket *b,
+                                      struct bucket_call *call, const struct catalog_object *o,
+                                      uint64_t fetched_until_s);
 
 #endif

@@ -21,6 +21,6 @@ struct bucket_log {
 };
 
 /* Returns 0, 1 if the chain lacks records that the log needs, or an error. */
-int bucket_log_write(struct bucket_log *b, struct disk *d);
+[[nodiscard]] int bucket_log_write(struct bucket_log *b, struct disk *d);
 
 #endif

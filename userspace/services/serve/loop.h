@@ -70,7 +70,7 @@ void loop_fini(struct loop *l);
 
 /* Takes a place for a connection, before its memory is spent. Returns false if there is none;
  * otherwise loop_take() has to follow. */
-bool loop_reserve(struct loop *l);
+[[nodiscard]] bool loop_reserve(struct loop *l);
 /* Takes the connection with that socket. Returns 0. Frees the place and returns -ENOMEM for NULL,
  * or -ESHUTDOWN after loop_stop(), and then the connection stays the caller's. */
 int loop_take(struct loop *l, int fd, void *connection);

@@ -26,6 +26,6 @@ static inline bool output_waits(const struct output *o, const struct tls *tls)
 ssize_t output_send(struct output *o, int fd, struct tls *tls, const void *data, size_t *at,
                     size_t end);
 /* Sends only the bytes that wait. Returns the same. */
-ssize_t output_flush(struct output *o, int fd, struct tls *tls);
+[[nodiscard]] ssize_t output_flush(struct output *o, int fd, struct tls *tls);
 
 #endif

@@ -57,7 +57,7 @@ static inline bool task_runs(const struct task *t) { return atomic_load(&t->stat
 void task_goes_cold(void *task);
 /* Call it at the start of each run(). The first call reserves a reader's memory, and may wait for
  * it. Returns 0 or BUDGET_SHORT. */
-int task_reserve(struct task *t, enum budget_user user, uint64_t bytes);
+[[nodiscard]] int task_reserve(struct task *t, enum budget_user user, uint64_t bytes);
 /* Frees it, now or when its thread ends. */
 void task_leave(struct task *t);
 

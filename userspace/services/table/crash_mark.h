@@ -26,6 +26,6 @@ void crash_mark_set_working(bool is_working);
 
 /* Returns the Unix time of the crash that has left a mark, or 0 if there is no mark. */
 uint64_t crash_mark_ns(void);
-int crash_mark_remove(void);
+[[nodiscard]] int crash_mark_remove(void);
 
 #endif

@@ -56,8 +56,8 @@ int file_columns_init(struct file_columns *c, struct table_shape shape,
                       const struct schema *schema);
 
 /* Writes the groups of the sorter's next file, and notes in f what their values have shown. */
-int groups_write_file(struct sorter *s, const struct file_style *style, struct parquet *p,
-                      struct sorter_file *f);
+[[nodiscard]] int groups_write_file(struct sorter *s, const struct file_style *style,
+                                    struct parquet *p, struct sorter_file *f);
 void groups_close(struct groups *all); /* safe on NULL */
 
 #endif

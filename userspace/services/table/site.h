@@ -43,7 +43,7 @@ int site_has_hint(const struct site *site, struct bucket_call *c, uint64_t versi
 
 int site_request_rebuild(const struct site *site, struct bucket_call *c);
 int site_has_request(const struct site *site, struct bucket_call *c);
-int site_remove_request(const struct site *site, struct bucket_call *c);
+[[nodiscard]] int site_remove_request(const struct site *site, struct bucket_call *c);
 
 /* Copies a data file to NAME/lost/, unless it is there already, or is missing itself. */
 int site_keep_file(const struct site *site, struct bucket_call *c, const char *name);

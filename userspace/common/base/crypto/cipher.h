@@ -28,8 +28,8 @@ struct cipher {
 };
 
 /* For a new file, with the ring's newest key. Returns 0, or -ENOKEY with a sentence. */
-int cipher_create(struct cipher *c, struct keyring *ring, struct cipher_key *ret,
-                  char error[KEYRING_ERROR_BYTES]);
+[[nodiscard]] int cipher_create(struct cipher *c, struct keyring *ring, struct cipher_key *ret,
+                                char error[KEYRING_ERROR_BYTES]);
 /* For the existing file `name`. ring may be NULL. Returns 0, or -ENOKEY or -EILSEQ with a
  * sentence. */
 int cipher_init(struct cipher *c, struct keyring *ring, const struct cipher_key *key,

@@ -25,8 +25,9 @@ bool encrypted_file_is(const void *begin, size_t bytes);
 struct cipher_key;
 void encrypted_file_key(const void *begin, size_t bytes, struct cipher_key *ret);
 
-int encrypted_file_write(struct keyring *ring, const char *label, const struct byte_source *plain,
-                         const struct byte_sink *to, char error[KEYRING_ERROR_BYTES]);
+[[nodiscard]] int encrypted_file_write(struct keyring *ring, const char *label,
+                                       const struct byte_source *plain, const struct byte_sink *to,
+                                       char error[KEYRING_ERROR_BYTES]);
 
 /* ring may be NULL: the sentence then names the key that is needed. */
 int encrypted_file_read(struct keyring *ring, const char *label, const struct byte_source *from,

@@ -16,7 +16,7 @@
 #define SPARE_BYTES_MAX (40u << 20)
 
 /* As realloc() for a block that grows, of which the first `used` bytes count. */
-void *spare_grow(void *block, size_t used, size_t bytes);
+[[nodiscard]] void *spare_grow(void *block, size_t used, size_t bytes);
 /* As free(). */
 void spare_free(void *block);
 

@@ -63,14 +63,14 @@ int spool_open(struct spool *s, const char *path, uint64_t bytes_max);
  * disk's errors. The caller limits its size, and appends with may_exceed. */
 int spool_open_strict(struct spool *s, const char *path, uint64_t segment_bytes);
 /* Removes all files, and the folder if that is then empty. Only spool_close() may follow. */
-int spool_remove(struct spool *s, const char *path);
+[[nodiscard]] int spool_remove(struct spool *s, const char *path);
 void spool_close(struct spool *s);
 uint64_t spool_bytes(const struct spool *s);
 /* The part of them that is only in memory. No other thread may change the spool meanwhile. */
 uint64_t spool_memory_bytes(const struct spool *s);
 
 /* Returns 0, or -ENOSPC. An empty spool takes a record beyond bytes_max, too. */
-int spool_append(struct spool *s, const void *data, size_t bytes, bool may_exceed);
+[[nodiscard]] int spool_append(struct spool *s, const void *data, size_t bytes, bool may_exceed);
 /* Adds the record at *at, which is below s->end, to `to`, and moves *at behind it. -EILSEQ: it has
  * skipped damaged bytes instead. After another error, *at is unchanged. */
 int spool_read(struct spool *s, uint64_t *at, struct buffer *to);
@@ -79,7 +79,7 @@ void spool_save(struct spool *s);
 /* Forgets the records before a position. */
 void spool_release(struct spool *s, uint64_t position);
 /* After an error, the records since the previous call may not survive a power cut. */
-int spool_sync(struct spool *s);
+[[nodiscard]] int spool_sync(struct spool *s);
 /* Sets is_doubtful, also for the next process. */
 void spool_doubt(struct spool *s, bool is_doubtful);
 

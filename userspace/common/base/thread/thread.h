@@ -54,8 +54,8 @@ static inline void *thread_main(void *arg)
 }
 
 /* ret: NULL for a thread that nobody joins. */
-static inline int thread_create(pthread_t *ret, size_t stack_bytes, const char *name, thread_fn run,
-                                void *arg)
+[[nodiscard]] static inline int thread_create(pthread_t *ret, size_t stack_bytes, const char *name,
+                                              thread_fn run, void *arg)
 {
     static const int faults[] = { SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP };
     struct thread_call *call = malloc(sizeof *call);

@@ -276,9 +276,9 @@ void mapper_draft_clear(struct mapper *x);
 /* Makes the event of x->scope.record, and gives it or its fault. */
 void mapper_event_make(struct mapper *x, const struct mapping_case *k);
 /* Checks the detail of a draft, and gives its numbers their scales. */
-int mapper_detail_finish(struct mapper *x, struct draft *d);
+[[nodiscard]] int mapper_detail_finish(struct mapper *x, struct draft *d);
 /* Writes it to x->written. Returns its bytes. */
-ssize_t mapper_event_write(struct mapper *x, struct draft *d);
+[[nodiscard]] ssize_t mapper_event_write(struct mapper *x, struct draft *d);
 /* Gives it to `take`, with its id. */
 void mapper_event_give(struct mapper *x, struct draft *d, size_t bytes);
 

@@ -93,7 +93,8 @@ sluice_v1_HeldEdit grants_judge(const struct grant_changes *known, const struct 
 /* Takes a change unless a later one is known. Returns whether it did. */
 bool grants_merge(struct grant_changes *c, struct grant_change change);
 
-int grants_save(const char *dir, const struct grant_changes *c, const struct grant_set *held);
+[[nodiscard]] int grants_save(const char *dir, const struct grant_changes *c,
+                              const struct grant_set *held);
 /* ret_changes may be NULL. -EILSEQ: the file is damaged. */
 int grants_load(const char *dir, struct grant_changes *ret_changes, struct grant_set **ret_held);
 

@@ -32,7 +32,7 @@ int removals_count_votes(struct auth *a, const sluice_v1_Member *member,
 /* Completes the sentence "The edit ...". */
 const char *removals_reason_text(sluice_v1_HeldEdit reason);
 /* Writes the file `grants`, if it is out of date. */
-int removals_save(struct auth *a);
+[[nodiscard]] int removals_save(struct auth *a);
 
 /* For struct cluster_config. arg is the struct auth, or NULL. */
 void removals_answer(void *arg, const sluice_v1_GrantsRequest *request, sluice_v1_GrantsPage *ret);

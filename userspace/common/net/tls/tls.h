@@ -73,8 +73,8 @@ struct tls_context;
 
 /* Reads the files, whose names are copied. They must belong together and be good now. error is one
  * sentence without a full stop. */
-int tls_context_new(struct tls_context **ret, const struct tls_files *files,
-                    char error[TLS_ERROR_BYTES]);
+[[nodiscard]] int tls_context_new(struct tls_context **ret, const struct tls_files *files,
+                                  char error[TLS_ERROR_BYTES]);
 void tls_context_free(struct tls_context *x);
 /* The identity in our own certificate. */
 void tls_context_identity(struct tls_context *x, struct tls_identity *ret);
@@ -101,8 +101,8 @@ struct tls;
 struct in6_addr;
 
 /* Borrows fd, which need not be non-blocking; closing it is the caller's. 0 or -ENOMEM. */
-int tls_new_fd(struct tls **ret, struct tls_context *x, bool server, int fd);
-int tls_new_memory(struct tls **ret, struct tls_context *x, bool server);
+[[nodiscard]] int tls_new_fd(struct tls **ret, struct tls_context *x, bool server, int fd);
+[[nodiscard]] int tls_new_memory(struct tls **ret, struct tls_context *x, bool server);
 /* Of the kind on a descriptor: the records of a long write go out together, in one system call.
  * From the first such write on, the connection keeps a buffer of TLS_COLLECTED_BYTES. */
 void tls_collect(struct tls *t);
@@ -115,7 +115,8 @@ bool tls_speaks_http2(const struct tls *t);
 /* One of the streams that `outer` carries, as a connection inside this process. It has the same
  * peer and is ready, and its bytes pass as they are, because nobody else can read them. `from` is
  * the peer's address. In memory; 0 or -ENOMEM. */
-int tls_new_inner(struct tls **ret, const struct tls *outer, const struct in6_addr *from);
+[[nodiscard]] int tls_new_inner(struct tls **ret, const struct tls *outer,
+                                const struct in6_addr *from);
 /* That address; NULL: this is no such connection, so the socket knows the address. */
 const struct in6_addr *tls_inner_from(const struct tls *t);
 /* Tells the peer nothing. */
@@ -144,7 +145,7 @@ ssize_t tls_read(struct tls *t, void *buf, size_t n);
 /* Returns the bytes taken, which may be fewer than all; of small ones together one record is made.
  * After -EAGAIN the next call must begin with the same bytes, wherever they are then: some of them
  * may be in an encrypted record already. */
-ssize_t tls_writev(struct tls *t, const struct iovec *iov, int n);
+[[nodiscard]] ssize_t tls_writev(struct tls *t, const struct iovec *iov, int n);
 /* How many come again. */
 size_t tls_writing(const struct tls *t);
 

@@ -254,7 +254,7 @@ static inline uint32_t netio_buffer_of(const struct netio_completion *c)
 /* --- for the engines ----------------------------------------------------------------------- */
 
 /* Maps the empty pools. netio_close() unmaps them, also after a failure. */
-int netio_map_pools(struct netio *io, const struct netio_limits *limits);
+[[nodiscard]] int netio_map_pools(struct netio *io, const struct netio_limits *limits);
 /* Reports that a system call of the engine has failed with this errno, and ends the program. */
 __attribute__((noreturn)) void netio_fail(const char *call, int error);
 

@@ -52,7 +52,7 @@ bool spill_end_replay(struct spill *s);
 void spill_stop(struct spill *s);
 /* Appends up to BLOCK_RANGES_MAX ranges that speak of no event, and syncs them. The next process
  * gets them from spill_take_range(). Call it after spill_stop(). Returns 0 or a negative errno. */
-int spill_save_ranges(struct spill *s, const struct block_range *ranges, uint32_t n);
+[[nodiscard]] int spill_save_ranges(struct spill *s, const struct block_range *ranges, uint32_t n);
 /* Frees everything, after the cluster and the workers have stopped. Safe on NULL. */
 void spill_close(struct spill *s);
 

@@ -24,14 +24,14 @@ struct reserve {
 };
 
 /* Returns 0 or -ENOMEM. */
-int reserve_open(struct reserve *r, size_t each, size_t n);
+[[nodiscard]] int reserve_open(struct reserve *r, size_t each, size_t n);
 void reserve_close(struct reserve *r);
 
 /* Opens all buffers up to i, and perhaps some more. */
-bool reserve_grow(struct reserve *r, size_t i);
+[[nodiscard]] bool reserve_grow(struct reserve *r, size_t i);
 
 /* Can buffer i be used? */
-static inline bool reserve_reach(struct reserve *r, size_t i)
+[[nodiscard]] static inline bool reserve_reach(struct reserve *r, size_t i)
 {
     return i < r->open || reserve_grow(r, i);
 }

@@ -224,9 +224,9 @@ bool dedupe_has_all(struct dedupe *d, const struct dedupe_events *events, uint64
  * Each call does some 2 MiB of work. Returns the work done, 0 when there is nothing to do (until
  * another thread has called something) or a negative errno; -ENOSPC leaves nothing half done and is
  * tried again by the next call. */
-int dedupe_write(struct dedupe *d);   /* writes committed events; A may wait for that */
-int dedupe_merge(struct dedupe *d);   /* merges runs; nobody waits for that */
-int dedupe_do_work(struct dedupe *d); /* the more urgent of the two */
+[[nodiscard]] int dedupe_write(struct dedupe *d); /* writes committed events; A may wait for that */
+int dedupe_merge(struct dedupe *d);               /* merges runs; nobody waits for that */
+int dedupe_do_work(struct dedupe *d);             /* the more urgent of the two */
 /* True if runs are written faster than dedupe_merge() deals with them. It must then be called
  * without a rest. */
 bool dedupe_merges_are_behind(const struct dedupe *d);

@@ -19,7 +19,8 @@
 #include "cluster/pack/pack_writer.h"
 
 /* Reads the segment, and adds its filter. */
-int fingerprints_write(struct pack_writer *w, int dir, const struct sealed_segment *s);
+[[nodiscard]] int fingerprints_write(struct pack_writer *w, int dir,
+                                     const struct sealed_segment *s);
 
 /* As dedupe_config.filtered_to. dir: the log's. A segment that cannot be opened has no filter. */
 uint64_t fingerprints_reach(const char *dir, uint64_t after, uint64_t to);

@@ -220,7 +220,7 @@ int dedupe_condemn(struct dedupe *d, const struct run *r, int error);
 /* --- look_up.c: A's side --- */
 /* The answer for the owner, to be freed; NULL: there is none. */
 struct lookup *lookup_of(struct dedupe *d, const void *owner);
-struct lookup *lookup_new(struct dedupe *d, void *owner);
+[[nodiscard]] struct lookup *lookup_new(struct dedupe *d, void *owner);
 /* verdict: the result so far. If it is DEDUPE_NEW, it holds up to the index known_to. */
 void lookup_add(struct lookup *l, uint32_t event, const struct entry *e, uint8_t verdict,
                 uint64_t known_to);
@@ -231,22 +231,23 @@ void filter_drop(struct dedupe *d, struct run *r);
 
 /* --- runs.c --- */
 /* A run that is not open yet; NULL: no memory. The caller owns it until it is in a set. */
-struct run *runs_new(struct dedupe *d);
+[[nodiscard]] struct run *runs_new(struct dedupe *d);
 void runs_free(struct dedupe *d, struct run *r);
 /* Cursors that are not opened yet, and count as the memory of runs; NULL: no memory. */
-struct run_cursor *runs_new_cursors(struct dedupe *d, uint32_t n);
+[[nodiscard]] struct run_cursor *runs_new_cursors(struct dedupe *d, uint32_t n);
 void runs_free_cursors(struct dedupe *d, struct run_cursor *cursor, uint32_t n);
 struct run_set *runs_hold(struct dedupe *d); /* any thread */
 void runs_let_go(struct dedupe *d, struct run_set *s);
 /* B: puts `out`, if it is not NULL, in place of the n runs from `at` on, in MANIFEST and then in
  * memory. After an error, nothing has changed. */
-int runs_replace(struct dedupe *d, uint32_t at, uint32_t n, struct run *out);
+[[nodiscard]] int runs_replace(struct dedupe *d, uint32_t at, uint32_t n, struct run *out);
 /* B: removes the files of runs that were replaced. */
-int runs_remove(struct dedupe *d, const struct run_set *before, uint32_t at, uint32_t n);
+[[nodiscard]] int runs_remove(struct dedupe *d, const struct run_set *before, uint32_t at,
+                              uint32_t n);
 /* The first of the newest runs, which together fill a table. A start reads them. */
 uint32_t runs_newest(const struct dedupe *d, const struct run_set *s);
 void runs_publish(struct dedupe *d, struct run_set *next);
-int runs_write_manifest(const struct dedupe *d, const struct run_set *s);
+[[nodiscard]] int runs_write_manifest(const struct dedupe *d, const struct run_set *s);
 
 /* Starts a new run for at most `keys` events of the log's indexes above `from`. */
 int run_job_start(struct dedupe *d, struct run_job *j, uint64_t keys, uint64_t from, uint64_t to);

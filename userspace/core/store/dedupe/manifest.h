@@ -33,6 +33,6 @@ struct manifest {
 };
 
 int manifest_read(int dirfd, struct manifest *ret);
-int manifest_write(int dirfd, const struct manifest *m);
+[[nodiscard]] int manifest_write(int dirfd, const struct manifest *m);
 
 #endif

@@ -145,7 +145,7 @@ int run_writer_start(struct run_writer *w, struct run *r, int dirfd, uint64_t co
 /* Adds an entry above the one before. */
 int run_writer_add(struct run_writer *w, const struct entry *e);
 /* Makes the file durable under its name. */
-int run_writer_finish(struct run_writer *w);
+[[nodiscard]] int run_writer_finish(struct run_writer *w);
 /* Removes what was written, under either name. Safe on a writer that never started. */
 void run_writer_abort(struct run_writer *w);
 

@@ -101,7 +101,7 @@ bool table_put_unknown(struct table *t, const struct entry *e);
 
 /* Takes out the entry that has e's key, timestamp and place, and is not forgotten; false when there
  * is none. */
-bool table_remove(struct table *t, const struct entry *e);
+[[nodiscard]] bool table_remove(struct table *t, const struct entry *e);
 
 /* All entries up to that index are in files now. */
 void table_cover(struct table *t, uint64_t index);
@@ -168,7 +168,7 @@ static inline void table_prefetch_entry(const struct table *t, const struct key1
 
 /* Memory for the table and the filters: zeroed, page aligned; from 1 MiB on in whole huge pages. */
 size_t table_map_bytes(size_t bytes);
-void *table_map(size_t bytes);
+[[nodiscard]] void *table_map(size_t bytes);
 void table_unmap(void *p, size_t bytes);
 
 #endif

@@ -28,7 +28,7 @@ struct audit_options {
 
 int audit_list(const struct audit_options *o);
 /* Writes the text of `sluice audit keys`. */
-int audit_keys_write(const struct audit_options *o, FILE *out);
+[[nodiscard]] int audit_keys_write(const struct audit_options *o, FILE *out);
 int audit_prove(const struct audit_options *o);
 int audit_check(const struct audit_options *o);
 int audit_consistent(const struct audit_options *o);

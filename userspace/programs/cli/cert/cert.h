@@ -38,8 +38,8 @@ void cert_dir_tidy(const struct cert_dir *d, const char *name);
 bool cert_dir_has(const struct cert_dir *d, const char *name);
 
 /* Under the lock: writes the file as a whole, or not at all. A file that exists is not changed. */
-int cert_write_key(const struct cert_dir *d, const char *name, EVP_PKEY *key);
-int cert_write_crt(const struct cert_dir *d, const char *name, X509 *x);
+[[nodiscard]] int cert_write_key(const struct cert_dir *d, const char *name, EVP_PKEY *key);
+[[nodiscard]] int cert_write_crt(const struct cert_dir *d, const char *name, X509 *x);
 
 /* Reads a key that no other user can read. To be freed. */
 int cert_load_key(const struct cert_dir *d, const char *name, EVP_PKEY **ret);

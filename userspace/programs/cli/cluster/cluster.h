@@ -29,8 +29,8 @@ int cluster_show_status(const struct cluster_options *o);
 int cluster_show_members(const struct cluster_options *o);
 int cluster_init(const struct cluster_options *o);
 int cluster_add(const struct cluster_options *o);
-int cluster_remove(const struct cluster_options *o);
-int cluster_replace(const struct cluster_options *o);
+[[nodiscard]] int cluster_remove(const struct cluster_options *o);
+[[nodiscard]] int cluster_replace(const struct cluster_options *o);
 int cluster_transfer(const struct cluster_options *o);
 int cluster_switchover(const struct cluster_options *o);
 int cluster_failover(const struct cluster_options *o);
@@ -41,7 +41,7 @@ int cluster_manifest(const struct cluster_options *o);
 int cluster_pause(const struct cluster_options *o);
 int cluster_resume(const struct cluster_options *o);
 int cluster_guide_upgrade(const struct cluster_options *o);
-int cluster_upgrade_finish(const struct cluster_options *o);
+[[nodiscard]] int cluster_upgrade_finish(const struct cluster_options *o);
 int cluster_ok_to_stop(const struct cluster_options *o);
 
 /* Fetches the status, and adds a sentence to `waits` for each reason not to stop that member now;
@@ -67,8 +67,9 @@ int cluster_carry_out(const struct cluster_options *o, const struct admin_reques
 /* cluster_manifest_create() creates the file of --manifest before any request. It returns an exit
  * code, and a descriptor or -1. The other function writes the manifest, or nothing if rc is not
  * CLI_OK, and closes the file. It returns rc, or its own error. */
-int cluster_manifest_create(const struct cluster_options *o, int *ret);
-int cluster_manifest_save(const struct cluster_options *o, int fd, int rc, const char *pem);
+[[nodiscard]] int cluster_manifest_create(const struct cluster_options *o, int *ret);
+[[nodiscard]] int cluster_manifest_save(const struct cluster_options *o, int fd, int rc,
+                                        const char *pem);
 /* The same for a failover. If the node has no key, that is reported before the failover begins. If
  * the manifest cannot be signed or written afterwards, the failover still counts as done. */
 int cluster_manifest_foretell(const struct cluster_options *o);

@@ -38,7 +38,7 @@ int cli_error(int code, const char *format, ...) __attribute__((format(printf, 2
 extern char *cli_kept_error;
 
 /* Returns zeroed memory for free(). Without memory the program ends, with CLI_REFUSED. */
-void *cli_alloc(size_t bytes) __attribute__((malloc, returns_nonnull));
+[[nodiscard]] void *cli_alloc(size_t bytes) __attribute__((malloc, returns_nonnull));
 
 /* Reads a decimal number of at most max. Returns false, and leaves ret unchanged, if text is not
  * such a number. */
@@ -49,7 +49,7 @@ bool cli_number(const char *text, uint64_t max, uint64_t *ret);
 int cli_print_json(json_t *document, int code);
 
 /* Flushes stdout. Returns code, or CLI_REFUSED after an error message if output was lost. */
-int cli_finish(int code);
+[[nodiscard]] int cli_finish(int code);
 
 /* 12345678 as "11.8 MiB". */
 #define CLI_BYTES_BYTES 32u /* = BYTES_TEXT_BYTES */

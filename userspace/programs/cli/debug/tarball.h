@@ -16,7 +16,8 @@ struct tarball {
 
 /* Creates the file, which must not exist, and which only this user may read. A failure leaves no
  * file, and has a sentence. */
-int tarball_create(struct tarball *t, const char *path, char *error, size_t error_bytes);
+[[nodiscard]] int tarball_create(struct tarball *t, const char *path, char *error,
+                                 size_t error_bytes);
 /* Adds a file with this content. */
 int tarball_add(struct tarball *t, const char *name, const void *data, size_t bytes);
 /* Completes and closes it. */

@@ -73,7 +73,7 @@ enum dev_service { DEV_INGEST, DEV_PEER, DEV_ADMIN, DEV_HTTP, DEV_SERVICES };
 /* Returns 0 if the nodes of this cluster do not offer the service. */
 unsigned dev_port(const struct dev_cluster *c, const struct dev_node *n, enum dev_service service);
 /* Chooses c->port if it is 0, and reserves all ports until the process ends. */
-int dev_ports_reserve(struct dev_cluster *c);
+[[nodiscard]] int dev_ports_reserve(struct dev_cluster *c);
 
 /* --- dev_dir.c --- */
 
@@ -95,7 +95,7 @@ void dev_dir_close(const struct dev_cluster *c);
 
 /* Writes the configurations, the profile and any certificates. `config` is a file with further keys
  * for all nodes, or NULL. */
-int dev_files_write(const struct dev_cluster *c, const char *config);
+[[nodiscard]] int dev_files_write(const struct dev_cluster *c, const char *config);
 
 /* --- dev_status.c --- */
 

@@ -19,9 +19,9 @@ struct digest_map {
 /* Prefetches the memory that a search for the key will need. */
 void digest_map_expect(const struct digest_map *m, uint64_t key);
 /* Returns the key's value, or NULL. The pointer is valid until the next key is added. */
-uint64_t *digest_map_find(const struct digest_map *m, uint64_t key);
+[[nodiscard]] uint64_t *digest_map_find(const struct digest_map *m, uint64_t key);
 /* The same, but adds a missing key with the value 0. */
-uint64_t *digest_map_add(struct digest_map *m, uint64_t key);
+[[nodiscard]] uint64_t *digest_map_add(struct digest_map *m, uint64_t key);
 /* Leaves an empty map. */
 void digest_map_fini(struct digest_map *m);
 

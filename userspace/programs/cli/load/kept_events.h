@@ -28,7 +28,7 @@ void kept_events_close(struct kept_events *k); /* safe on NULL */
 
 /* Returns the place for a piece of so many bytes, which the caller fills at once. After an error or
  * at the limit, all further pieces are dropped. */
-uint8_t *kept_events_append(struct kept_events *k, size_t bytes);
+[[nodiscard]] uint8_t *kept_events_append(struct kept_events *k, size_t bytes);
 /* Waits for the thread. Returns the position behind all pieces, or 0 if some were dropped. */
 uint64_t kept_events_flush(struct kept_events *k);
 

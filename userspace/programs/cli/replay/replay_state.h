@@ -31,8 +31,8 @@ int replay_state_lock(struct replay_state *s);
 bool replay_state_is_locked(const struct replay_state *s); /* by another process */
 
 /* word: running, paused, stopped or done. */
-int replay_state_save(struct replay_state *s, const struct replay_options *o,
-                      const struct replay_place *place, const char *word);
+[[nodiscard]] int replay_state_save(struct replay_state *s, const struct replay_options *o,
+                                    const struct replay_place *place, const char *word);
 /* Reads the file again: 0, -ENOENT before the first replay_state_save(), or -EBADMSG. */
 int replay_state_read(struct replay_state *s);
 /* Saves the word and the position. */
@@ -42,7 +42,7 @@ const char *replay_state_text(const struct replay_state *s, const char *member);
 /* The options as they were saved: borrowed. */
 int replay_state_options(const struct replay_state *s, struct replay_options *ret);
 /* Removes the state. It must be locked, or no process runs the replay. */
-int replay_state_remove(struct replay_state *s);
+[[nodiscard]] int replay_state_remove(struct replay_state *s);
 
 /* The first one leaves a word for the process that runs the replay. The other one takes it, or ""
  * if there is none. */

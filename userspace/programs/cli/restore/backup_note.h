@@ -29,6 +29,6 @@ struct backup_note {
 /* Returns CLI_OK, -1 if there is none, or an exit code after an error message. */
 int backup_note_read(struct backup_note *ret, const char *dir);
 /* Returns CLI_OK, or an exit code after an error message. */
-int backup_note_write(const struct backup_note *n, const char *dir);
+[[nodiscard]] int backup_note_write(const struct backup_note *n, const char *dir);
 
 #endif

@@ -45,7 +45,8 @@ int copy_dir_fill(struct copy_dir *d, const struct log_copy *c, uint64_t bytes,
 /* Says that its disk is full, and returns the exit code. */
 int copy_dir_refuse_full(const struct copy_dir *d);
 /* Prepares it, so that a node may begin a cluster with it. Returns as above. */
-int copy_dir_finish(struct copy_dir *d, const uint8_t log_id[COPY_LOG_ID_BYTES], uint64_t term);
+[[nodiscard]] int copy_dir_finish(struct copy_dir *d, const uint8_t log_id[COPY_LOG_ID_BYTES],
+                                  uint64_t term);
 /* Marks the copy as complete. Returns as above. */
 int copy_dir_end(const struct copy_dir *d);
 /* Closes the log, and keeps the lock. */

@@ -361,7 +361,8 @@ bool send_market_has_namesake(struct send_events *e, const void *symbol, size_t 
 const char *send_market_suffix(enum send_market market);
 /* Adds that to the symbol of the event that was mapped last, and to e->mapped_bytes. Returns 0, or
  * as send_doubt(). */
-int send_market_rename(struct send_events *e, uint8_t *event, size_t id_at, size_t id_bytes);
+[[nodiscard]] int send_market_rename(struct send_events *e, uint8_t *event, size_t id_at,
+                                     size_t id_bytes);
 
 /* --- send_trades.c --- */
 /* Over TCP, for each mapped event, while it has the vendor's symbol. */
@@ -518,7 +519,7 @@ int send_tcp_settle(struct send_tcp *t);
 /* The id of the server's cluster; see sluice_cluster_id(). */
 int send_tcp_cluster_id(struct send_tcp *t, uint8_t *ret_id);
 /* The same, and closes the connection; then the totals are final. */
-int send_tcp_finish(struct send_tcp *t);
+[[nodiscard]] int send_tcp_finish(struct send_tcp *t);
 /* Saved progress makes the run skip these events, so they are at risk like its own. */
 void send_tcp_skipped_add(struct send_tcp *t, uint64_t events);
 void send_tcp_totals(struct send_tcp *t, struct send_totals *ret);
@@ -572,13 +573,13 @@ struct send_udp;
 int send_udp_open(struct send_udp **ret, const struct send_options *o);
 int send_udp_batch(struct send_udp *u, const struct send_batch *batch);
 /* Sends the datagrams that wait to fill a sendmmsg(). */
-int send_udp_flush(struct send_udp *u);
+[[nodiscard]] int send_udp_flush(struct send_udp *u);
 /* Is there work during a pause: a datagram that may have to be sent again, or a name to follow? */
 bool send_udp_needs_tending(const struct send_udp *u);
 /* Waits a moment, at most until that time or until fd (or -1) is readable. Then takes receipts,
  * sends repeats and follows the names. Returns as send_udp_flush(). */
 int send_udp_tend(struct send_udp *u, int fd, uint64_t until_ns);
-int send_udp_finish(struct send_udp *u);
+[[nodiscard]] int send_udp_finish(struct send_udp *u);
 void send_udp_totals(struct send_udp *u, struct send_totals *ret);
 void send_udp_close(struct send_udp *u);
 
@@ -679,13 +680,13 @@ void send_compare_file_end(struct send_run *r);
 /* Returns the rest of a sentence that says why this input cannot be replaced, or NULL. */
 const char *send_replace_obstacle(const struct send_options *o);
 /* Compares the files with the cluster, and withdraws the stale events. */
-int send_replace_begin(struct send_run *r);
+[[nodiscard]] int send_replace_begin(struct send_run *r);
 /* Sends the files, and verifies the result. */
-int send_replace_finish(struct send_run *r);
+[[nodiscard]] int send_replace_finish(struct send_run *r);
 /* Gives a suffix to the batch's rows whose ids are withdrawn, after send_compare_find(). */
-int send_replace_rename(struct send_run *r);
+[[nodiscard]] int send_replace_rename(struct send_run *r);
 /* Sets the verdicts of the batch's rows. Fails as row_check_find() does. */
-int send_replace_find(struct send_run *r);
+[[nodiscard]] int send_replace_find(struct send_run *r);
 /* Prints the lines or JSON members of the summary. */
 void send_replace_print(const struct send_run *r);
 void send_replace_close(struct send_replace *p);
@@ -696,7 +697,7 @@ int send_fill_begin(struct send_run *r);
 /* Takes the batch's last event out again, unless the feed lacks it or this is no fill. */
 bool send_fill_drops(struct send_run *r);
 /* After the last receipt, or in a dry run: closes the gaps that are filled. */
-int send_fill_finish(struct send_run *r);
+[[nodiscard]] int send_fill_finish(struct send_run *r);
 /* Prints the lines or JSON members of the summary. */
 void send_fill_print(const struct send_run *r);
 void send_fill_close(struct send_fill *p);

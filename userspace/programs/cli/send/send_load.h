@@ -156,7 +156,7 @@ struct load_range *send_load_range_add(struct send_load *l, const struct load_ra
 void send_load_range_save(struct send_load *l, struct load_range *range);
 /* Sends the queued records, and returns true if the cluster has them all. After a failure, only the
  * run's last call tries again at once. */
-bool send_load_flush(struct send_load *l, uint64_t patience_ms, bool is_last);
+[[nodiscard]] bool send_load_flush(struct send_load *l, uint64_t patience_ms, bool is_last);
 /* For qsort(): by run, source and part. */
 int send_load_range_compare(const void *left, const void *right);
 

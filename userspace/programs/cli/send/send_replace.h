@@ -57,7 +57,7 @@ static inline bool send_replace_has_stale(const struct comparison *found)
     return found->events != found->shown;
 }
 
-static inline int send_replace_exit(int cli_exit)
+[[nodiscard]] static inline int send_replace_exit(int cli_exit)
 {
     static_assert((int)CLI_USAGE == SEND_USAGE && (int)CLI_UNREACHABLE == SEND_UNREACHABLE, "");
     return cli_exit == CLI_REFUSED ? SEND_SOME_REFUSED : cli_exit;
@@ -82,11 +82,11 @@ static inline bool load_range_is_same_job(const struct load_range *a, const stru
 
 /* --- send_replace_compare.c --- */
 /* Reads all files into `list`, once before the first comparison. */
-int send_replace_list(struct send_run *r);
+[[nodiscard]] int send_replace_list(struct send_run *r);
 /* Reads all files, and sets `rows` and `found`. */
-int send_replace_compare(struct send_run *r);
+[[nodiscard]] int send_replace_compare(struct send_run *r);
 /* Renews the verdicts of all rows, and rewinds the files. */
-int send_replace_pass_begin(struct send_run *r);
+[[nodiscard]] int send_replace_pass_begin(struct send_run *r);
 /* Frees the results of a comparison. */
 void send_replace_compare_fini(struct send_replace *p);
 
@@ -96,8 +96,8 @@ void send_replace_compare_fini(struct send_replace *p);
 int send_admin_begin(struct send_run *r, struct stale_plan *plan, struct cli_options *admin,
                      const char *socket);
 /* The same for the replacement's plan. */
-int send_replace_admin_begin(struct send_run *r);
-int send_replace_plan(struct send_run *r);
+[[nodiscard]] int send_replace_admin_begin(struct send_run *r);
+[[nodiscard]] int send_replace_plan(struct send_run *r);
 
 /* --- send_replace_leftovers.c --- */
 /* Finds the records of the earlier load, after the first comparison has succeeded. */

@@ -72,7 +72,7 @@ int exchange_quota_join(struct exchange *x);
 /* Also accepts a feed that has not joined. */
 void exchange_quota_leave(struct exchange *x);
 /* Reserves what a further symbol of the group needs. Returns false if that does not fit. */
-bool exchange_quota_reserve(struct exchange *x, const struct exchange_group *g);
+[[nodiscard]] bool exchange_quota_reserve(struct exchange *x, const struct exchange_group *g);
 /* These borrow what the link's next connection or a further REST request needs, if anything. They
  * return false if the caller has to wait. */
 bool exchange_quota_connect(const struct exchange_link *k);

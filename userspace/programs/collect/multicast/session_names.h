@@ -29,6 +29,6 @@ void session_names_load(struct session_names *names, int dir_fd);
 /* Returns the first day of a name, which is `day` if the name is new. */
 int32_t session_names_use(struct session_names *names, const char *name, int32_t day);
 /* Returns 0 or a negative errno. */
-int session_names_save(const struct session_names *names, int dir_fd);
+[[nodiscard]] int session_names_save(const struct session_names *names, int dir_fd);
 
 #endif

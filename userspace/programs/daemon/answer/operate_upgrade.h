@@ -6,7 +6,8 @@
 
 #include "daemon/state/operate.h"
 
-int pipeline_finish_upgrade(struct pipeline *p, const struct admin_asker *asker,
-                            sluice_v1_ClusterDone *ret, char error[ADMIN_ERROR_BYTES]);
+[[nodiscard]] int pipeline_finish_upgrade(struct pipeline *p, const struct admin_asker *asker,
+                                          sluice_v1_ClusterDone *ret,
+                                          char error[ADMIN_ERROR_BYTES]);
 
 #endif

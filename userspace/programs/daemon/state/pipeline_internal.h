@@ -276,7 +276,7 @@ void pipeline_ledger(struct pipeline *p, struct ledger *ret_run,
 /* The same, and also the sum with earlier runs. Spilled events get their outcomes here. */
 void pipeline_ledger_all(struct pipeline *p, struct ledger *ret_run, struct ledger *ret_all);
 /* Writes that sum to the ledger's file, which must be open. Returns 0 or a negative errno. */
-int pipeline_ledger_save(struct pipeline *p, bool closed);
+[[nodiscard]] int pipeline_ledger_save(struct pipeline *p, bool closed);
 /* Adds the workers' latest refusals to the answer. */
 void pipeline_refusals(struct pipeline *p, sluice_v1_LedgerResponse *r);
 

@@ -80,11 +80,11 @@ bool bucket_is_fenced(const struct bucket *b);
 int bucket_probe(struct bucket *b, struct bucket_call *c, struct bucket_features *ret);
 
 /* Writes o->bytes bytes as o->name, unless it exists. Sets o->version. */
-int bucket_create(struct bucket *b, struct bucket_call *c, struct bucket_object *o,
-                  const void *data);
+[[nodiscard]] int bucket_create(struct bucket *b, struct bucket_call *c, struct bucket_object *o,
+                                const void *data);
 /* The same, whether it exists or not. A reader gets the old object or the new one, whole. */
-int bucket_replace(struct bucket *b, struct bucket_call *c, struct bucket_object *o,
-                   const void *data);
+[[nodiscard]] int bucket_replace(struct bucket *b, struct bucket_call *c, struct bucket_object *o,
+                                 const void *data);
 
 /* Fills in the rest of o from its name, and its version if it has one. */
 int bucket_stat(struct bucket *b, struct bucket_call *c, struct bucket_object *o);
@@ -105,7 +105,8 @@ struct bucket_listing {
 int bucket_list(struct bucket *b, struct bucket_call *c, const struct bucket_listing *l);
 
 /* Removes this version for good. An object that is missing is no error. */
-int bucket_remove(struct bucket *b, struct bucket_call *c, const struct bucket_object *o);
+[[nodiscard]] int bucket_remove(struct bucket *b, struct bucket_call *c,
+                                const struct bucket_object *o);
 /* Asks the store to make a frozen object readable for some days. That takes it minutes or hours. */
 int bucket_thaw(struct bucket *b, struct bucket_call *c, const struct bucket_object *o,
                 unsigned days);

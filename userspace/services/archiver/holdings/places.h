@@ -40,6 +40,6 @@ int places_parse(struct places *ret, const char *text, size_t bytes);
 /* -ENOENT: there is no file, and the list is empty. */
 int places_load(struct places *ret, const char *data_dir);
 /* Durable when it returns 0. An empty list removes the file. */
-int places_save(const struct place *at, size_t n, const char *data_dir);
+[[nodiscard]] int places_save(const struct place *at, size_t n, const char *data_dir);
 
 #endif

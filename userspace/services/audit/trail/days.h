@@ -55,7 +55,7 @@ struct days {
 void days_name(uint64_t day, char ret[DAYS_NAME_BYTES]);
 /* All zeros if there is none. */
 struct days_position days_position_read(int dir);
-int days_position_write(int dir, const struct days_position *p);
+[[nodiscard]] int days_position_write(int dir, const struct days_position *p);
 
 /* These add to the set. */
 int days_list_local(struct days *d, struct days_set *set);

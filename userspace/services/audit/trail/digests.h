@@ -33,7 +33,7 @@ struct day_digests {
 bool digests_parse(struct day_digests *all, const char *text);
 /* The same for the file in the trail's directory. */
 bool digests_load(struct day_digests *all, int dir);
-int digests_save(const struct day_digests *all, int dir, bool durably);
+[[nodiscard]] int digests_save(const struct day_digests *all, int dir, bool durably);
 
 /* NULL: the day has none. */
 struct day_digest *digests_find(const struct day_digests *all, uint64_t day);

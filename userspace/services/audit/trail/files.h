@@ -38,9 +38,10 @@ int trail_files_read(struct days *d, uint64_t day, struct buffer *to);
 /* The same, but a day in doubt is -EAGAIN. */
 int trail_files_read_sure(struct days *d, uint64_t day, struct buffer *to);
 
-int trail_files_append(struct trail_files *f, uint64_t day, const char *text, size_t bytes);
+[[nodiscard]] int trail_files_append(struct trail_files *f, uint64_t day, const char *text,
+                                     size_t bytes);
 /* Notes that the files have all lines up to this record. */
-int trail_files_save(struct trail_files *f, uint64_t index);
+[[nodiscard]] int trail_files_save(struct trail_files *f, uint64_t index);
 /* Removes the lines after this record. */
 int trail_files_cut(struct trail_files *f, uint64_t index);
 /* Removes all lines, for a copy that reads every record. To it, an empty file is an empty day. */

@@ -106,7 +106,7 @@ static inline uint64_t tree_archived(const struct record_source *log)
 
 /* Takes a record's events from this slot on. `own` may lack them until tree_finish_events(). */
 int tree_add_events(struct tree *t, const struct log_record *r, const void *payload, uint32_t slot);
-int tree_finish_events(struct tree *t);
+[[nodiscard]] int tree_finish_events(struct tree *t);
 
 /* Drops all that the tree has. Returns CONSUMER_LOAD or an error. */
 int tree_begin_with(struct tree *t, const struct frontier *base);

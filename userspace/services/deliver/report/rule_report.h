@@ -48,9 +48,9 @@ char *rule_event_text(const uint8_t *event, size_t bytes, enum event_shape shape
                       const char *(*type_name)(unsigned type));
 /* Writes and releases an object, with one more member whose value is JSON already. So its numbers
  * keep their digits. Returns 0 or -ENOMEM. */
-int rule_json_write(FILE *out, json_t *object, const char *key, const char *value);
+[[nodiscard]] int rule_json_write(FILE *out, json_t *object, const char *key, const char *value);
 /* Writes a step of a trace; history may be NULL. Returns 0, -ENOMEM or -EBADMSG. */
-int rule_trace_write(FILE *out, const sluice_v1_RuleEventStep *s, const char *event,
-                     const sluice_v1_RuleHistory *history);
+[[nodiscard]] int rule_trace_write(FILE *out, const sluice_v1_RuleEventStep *s, const char *event,
+                                   const sluice_v1_RuleHistory *history);
 
 #endif

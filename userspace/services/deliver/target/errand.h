@@ -39,7 +39,7 @@ struct errand {
     sem_t done;
 };
 
-struct errands *errands_new(void);
+[[nodiscard]] struct errands *errands_new(void);
 /* Gives the errands a moment to end. Safe on NULL. */
 void errands_free(struct errands *all);
 

@@ -43,7 +43,7 @@ int index_build_state(struct index_build *b, uint64_t origin, const uint8_t *sta
 /* Writes the index of the build's records from `first` on in memory. It is the same as if the build
  * had begun there. The build does not change, and may take more records.
  * digest: the chain's at the last record. */
-int index_build_write(const struct index_build *b, uint64_t first,
-                      const uint8_t digest[SHA256_BYTES], struct index **ret);
+[[nodiscard]] int index_build_write(const struct index_build *b, uint64_t first,
+                                    const uint8_t digest[SHA256_BYTES], struct index **ret);
 
 #endif

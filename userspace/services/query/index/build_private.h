@@ -57,7 +57,7 @@ int order_by_minute(const struct item *item, uint32_t n, struct order_slice **re
 
 /* minute_bars.c: row has the scales, and the number of the symbol's events. Those are in `item`, by
  * minute, and then in the order of the log. trade: the build's trades. */
-int minute_bars_write(struct pages *p, const struct index_symbol *row, const struct item *item,
-                      const struct item_trade *trade);
+[[nodiscard]] int minute_bars_write(struct pages *p, const struct index_symbol *row,
+                                    const struct item *item, const struct item_trade *trade);
 
 #endif

@@ -58,6 +58,6 @@ uint64_t journal_list_symbols(int dir, const struct symbol_sink *to);
 
 /* Makes this state the last one in the file, and marks it. digest: the chain's at its place.
  * -EEXIST: the file has a state for that place that knows more of the log, and keeps it. */
-int journal_save(int dir, struct risk *r, const uint8_t digest[SHA256_BYTES]);
+[[nodiscard]] int journal_save(int dir, struct risk *r, const uint8_t digest[SHA256_BYTES]);
 
 #endif

@@ -35,10 +35,10 @@ int index_make_keeping_scores(int dir, const struct sealed_segment *s, const str
                               struct index **ret);
 
 /* Makes the file, and replaces an old one. */
-int index_save(int dir, const struct sealed_segment *s, struct index_maker *m);
+[[nodiscard]] int index_save(int dir, const struct sealed_segment *s, struct index_maker *m);
 
 /* Its second half: writes an index from index_make(), and the stripes unless it has them. */
-int index_write(int dir, const struct sealed_segment *s, const struct index *x);
+[[nodiscard]] int index_write(int dir, const struct sealed_segment *s, const struct index *x);
 
 /* For a caller that builds an index while the segment is open. The first one brings *risk to the
  * walk's place. The second one writes the index, once the walk has ended and the segment is sealed.

@@ -38,8 +38,9 @@ static inline bool index_fill(struct index_filling *f, uint32_t events, uint32_t
 }
 
 /* Appends the stripes to a file that has all pages of the header, and then updates the header. */
-int index_append_stripes(int dir, const struct sealed_segment *s, struct index_header header,
-                         int file, struct file_pace *pace);
+[[nodiscard]] int index_append_stripes(int dir, const struct sealed_segment *s,
+                                       struct index_header header, int file,
+                                       struct file_pace *pace);
 /* The header as it was before that. */
 struct index_header index_without_stripes(struct index_header header);
 /* Do the stripes give back the segment's records, apart from the events' keys? */

@@ -24,7 +24,7 @@
 #include "query/index/index.h"
 
 /* Adds the sections for the segment that has this index. */
-int summary_write(struct pack_writer *w, const struct index *x);
+[[nodiscard]] int summary_write(struct pack_writer *w, const struct index *x);
 
 /* These two take the chain's digest at the segment's end. *ret is for unpacked_put(). */
 

@@ -14,8 +14,8 @@
 /* Adds it to the list. newest: the last of its events, which gives it its names, time and
  * enrichment. depth: the most levels of a side; 0: as many as an event may have. complete_ns: up
  * to when a collector has shown that it lacks nothing, or 0. */
-int book_write(struct event_list *to, const struct book_state *state,
-               const struct event_out *newest, uint32_t depth, uint64_t complete_ns);
+[[nodiscard]] int book_write(struct event_list *to, const struct book_state *state,
+                             const struct event_out *newest, uint32_t depth, uint64_t complete_ns);
 /* Reads from an event of book_write() why the book is doubtful; "": it is not. */
 void book_read_doubt(const struct event_out *book, char *ret, size_t room);
 /* Reads from such an event whether other sources or venues have books of its symbol, too. */

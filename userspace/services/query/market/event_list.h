@@ -60,7 +60,7 @@ struct newest {
 
 int newest_offer(struct newest *l, const struct event_out *event);
 /* Adds a copy of the event after the rivals. */
-int newest_append(struct newest *l, const struct event_out *event, uint64_t place);
+[[nodiscard]] int newest_append(struct newest *l, const struct event_out *event, uint64_t place);
 void newest_fini(struct newest *l);
 
 #endif

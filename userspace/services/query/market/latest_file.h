@@ -45,6 +45,6 @@ struct latest_saver {
 /* Brings the file up to date if that is worth the write. q: for the whole committed log. Returns 0,
  * 1 if its deadline has left some work, -EAGAIN if the log cannot be read yet, -EREMOTEIO if the
  * search has failed or was stopped, or an error of the write. */
-int latest_file_save(struct latest_saver *s, const struct query *q);
+[[nodiscard]] int latest_file_save(struct latest_saver *s, const struct query *q);
 
 #endif

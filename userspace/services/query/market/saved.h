@@ -47,8 +47,9 @@ int saved_read(struct parts *p, const char *name, const struct query *q, struct 
 int saved_parts(struct parts *p, const struct query *q, struct part_list *ret);
 int saved_anchor(int dir, const char *name, const struct part_list *list, uint64_t last,
                  const struct withdrawn *withdrawn, uint8_t ret[SHA256_BYTES]);
-int saved_write(int dir, const char *name, struct saved_head *head, const struct buffer *plain);
-int saved_remove(int dir, const char *name);
+[[nodiscard]] int saved_write(int dir, const char *name, struct saved_head *head,
+                              const struct buffer *plain);
+[[nodiscard]] int saved_remove(int dir, const char *name);
 
 /* n numbers of a body, as varints. */
 bool saved_get(struct wire *w, uint64_t *ret, size_t n);

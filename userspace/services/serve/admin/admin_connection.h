@@ -175,7 +175,7 @@ void connection_reply_bytes(struct admin_connection *c, enum admin_response_body
                             const void *body, size_t bytes);
 
 /* The place for the next response. Makes room for ADMIN_OUT_BYTES - ADMIN_OUT_HIGH_BYTES bytes. */
-uint8_t *admin_reserve(struct admin_connection *c, size_t *ret_cap);
+[[nodiscard]] uint8_t *admin_reserve(struct admin_connection *c, size_t *ret_cap);
 static inline void connection_commit(struct admin_connection *c, size_t bytes)
 {
     c->out_bytes += bytes;

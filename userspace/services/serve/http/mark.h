@@ -7,6 +7,6 @@
 #include "table/export/export.h"
 
 /* Returns 0 or -ENOMEM. */
-int http_mark_write(struct export *x, const sluice_v1_QueryMark *mark);
+[[nodiscard]] int http_mark_write(struct export *x, const sluice_v1_QueryMark *mark);
 
 #endif

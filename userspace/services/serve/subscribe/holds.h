@@ -43,8 +43,9 @@ void holds_close(struct holds *h);
 /* Asks the leader of this epoch for an entry with as many of the *n changes as fit, and waits until
  * this node has applied it, at most wait_ns for each step. Returns 0, or a negative errno and
  * a sentence that may be empty. */
-int holds_write(struct cluster *c, uint64_t epoch, const sluice_v1_PositionChange *change,
-                size_t *n, uint64_t wait_ns, char *ret_sentence, size_t bytes);
+[[nodiscard]] int holds_write(struct cluster *c, uint64_t epoch,
+                              const sluice_v1_PositionChange *change, size_t *n, uint64_t wait_ns,
+                              char *ret_sentence, size_t bytes);
 
 /* Asks for the name and share of a Subscribe, for the program at this address. begin: the place
  * where a new subscription of that name begins. history: of the log that has this place. Returns

@@ -24,7 +24,7 @@ struct roster;
 struct group_member;
 
 /* on_added may be NULL. It is called without the lock after each member_add(). */
-struct roster *roster_new(void (*on_added)(void *arg), void *arg);
+[[nodiscard]] struct roster *roster_new(void (*on_added)(void *arg), void *arg);
 /* All members have been removed. Safe on NULL. */
 void roster_free(struct roster *r);
 bool roster_is_empty(struct roster *r);

@@ -16,10 +16,10 @@
 /* The schema has nanoseconds. */
 int arrow_begin(struct column_sink sink, const struct column_schema *schema);
 /* Writes the batch, and clears it. An empty one writes nothing. */
-int arrow_write(struct column_sink sink, struct column_batch *b);
+[[nodiscard]] int arrow_write(struct column_sink sink, struct column_batch *b);
 /* The same with custom metadata, for which an empty batch is written, too. */
-int arrow_write_noted(struct column_sink sink, struct column_batch *b,
-                      const struct column_notes *notes);
-int arrow_finish(struct column_sink sink);
+[[nodiscard]] int arrow_write_noted(struct column_sink sink, struct column_batch *b,
+                                    const struct column_notes *notes);
+[[nodiscard]] int arrow_finish(struct column_sink sink);
 
 #endif

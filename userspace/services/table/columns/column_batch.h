@@ -91,7 +91,7 @@ static inline bool column_is_valid(const struct column_vector *v, uint32_t row)
 /* --- writing: at most one value for a row, and the rows in rising order ----------------------- */
 
 bool column_pad(struct column_vector *v, uint32_t row);
-bool column_grow_text(struct column_vector *v, size_t bytes);
+[[nodiscard]] bool column_grow_text(struct column_vector *v, size_t bytes);
 
 /* For a caller that writes n values itself, from `row` on, and then adds n to the length. */
 bool column_make_room(struct column_vector *v, uint32_t row, uint32_t n);

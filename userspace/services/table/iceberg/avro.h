@@ -20,7 +20,7 @@ void avro_put_bytes(struct buffer *w, const void *data, size_t bytes);
 void avro_put_text(struct buffer *w, const char *text);
 /* Turns the records in w into a file. `header` has keys and values in turn, and then NULL. Returns
  * 0 or -ENOMEM. */
-int avro_finish(struct buffer *w, const char *const *header, size_t records);
+[[nodiscard]] int avro_finish(struct buffer *w, const char *const *header, size_t records);
 
 struct avro_reader {
     struct wire rest;

@@ -144,8 +144,8 @@ const char *iceberg_summary(const struct iceberg *t, const char *key);
 int iceberg_reshape(struct iceberg *t, struct bucket_call *c, struct table_shape shape);
 
 /* Stores f->bytes bytes as a data file, for this or a later commit. Sets f->day and f->name. */
-int iceberg_write(struct iceberg *t, struct bucket_call *c, struct iceberg_file *f,
-                  const void *data);
+[[nodiscard]] int iceberg_write(struct iceberg *t, struct bucket_call *c, struct iceberg_file *f,
+                                const void *data);
 /* Makes one snapshot, which may also change nothing but the summary. */
 int iceberg_commit(struct iceberg *t, struct bucket_call *c, const struct iceberg_change *change);
 

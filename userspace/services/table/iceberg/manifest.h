@@ -51,16 +51,16 @@ static inline size_t iceberg_manifest_live(const struct iceberg_manifest *m)
 }
 
 /* Writes one entry or more. m has its snapshot and sequence, and gets the rest but for its name. */
-int iceberg_manifest_write(struct buffer *w, const struct iceberg_layout *l,
-                           const struct iceberg_entry *entry, size_t entries,
-                           struct iceberg_manifest *m);
+[[nodiscard]] int iceberg_manifest_write(struct buffer *w, const struct iceberg_layout *l,
+                                         const struct iceberg_entry *entry, size_t entries,
+                                         struct iceberg_manifest *m);
 /* The manifest must have exactly `files` live files. */
 int iceberg_manifest_read(const void *data, size_t bytes, const struct iceberg_layout *l,
                           struct iceberg_file *ret, size_t files);
 
-int iceberg_manifest_list_write(struct buffer *w, const struct iceberg_layout *l,
-                                const struct iceberg_manifest *m, size_t manifests,
-                                int64_t snapshot_id);
+[[nodiscard]] int iceberg_manifest_list_write(struct buffer *w, const struct iceberg_layout *l,
+                                              const struct iceberg_manifest *m, size_t manifests,
+                                              int64_t snapshot_id);
 /* The caller frees *ret. */
 int iceberg_manifest_list_read(const void *data, size_t bytes, const struct iceberg_layout *l,
                                struct iceberg_manifest **ret, size_t *ret_manifests);

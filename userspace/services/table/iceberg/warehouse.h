@@ -40,9 +40,9 @@ int warehouse_newest(struct bucket *b, struct bucket_call *c, const char *table,
 int warehouse_read(struct bucket *b, struct bucket_call *c, const char *name, void **ret,
                    size_t *ret_bytes);
 /* Writes a file whose name nobody else makes. */
-int warehouse_write(struct bucket *b, struct bucket_call *c, const char *name, const void *data,
-                    size_t bytes);
-int warehouse_remove(struct bucket *b, struct bucket_call *c, const char *name);
+[[nodiscard]] int warehouse_write(struct bucket *b, struct bucket_call *c, const char *name,
+                                  const void *data, size_t bytes);
+[[nodiscard]] int warehouse_remove(struct bucket *b, struct bucket_call *c, const char *name);
 /* Visits the files whose names begin with TABLE/PREFIX. */
 int warehouse_list(struct bucket *b, struct bucket_call *c, const char *table, const char *prefix,
                    bucket_list_fn each, void *arg);

@@ -55,17 +55,18 @@ int parquet_open(struct parquet **ret, const struct column_schema *schema, struc
 void parquet_close(struct parquet *p);
 
 /* Writes the batch, which has the same schema, and clears it. An empty one writes nothing. */
-int parquet_write(struct parquet *p, struct column_batch *b);
+[[nodiscard]] int parquet_write(struct parquet *p, struct column_batch *b);
 /* The same in two steps, of which any thread may take the first. *g is NULL at first, and can be
  * used again. The batch has rows, and must not change in between. */
 struct parquet_group;
 int parquet_encode(struct parquet_group **g, struct column_batch *b);
-int parquet_write_encoded(struct parquet *p, struct column_batch *b, const struct parquet_group *g);
+[[nodiscard]] int parquet_write_encoded(struct parquet *p, struct column_batch *b,
+                                        const struct parquet_group *g);
 void parquet_group_close(struct parquet_group *g); /* safe on NULL */
 /* The footer gets these as its key-value metadata. */
 void parquet_set_notes(struct parquet *p, const struct column_notes *notes);
 /* Writes the footer. */
-int parquet_finish(struct parquet *p);
+[[nodiscard]] int parquet_finish(struct parquet *p);
 
 /* A summary of the file so far. It is borrowed from the writer. */
 const struct parquet_summary *parquet_summary(const struct parquet *p);

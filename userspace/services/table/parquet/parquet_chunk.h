@@ -41,8 +41,8 @@ int parquet_encoder_open(struct parquet_encoder **ret, struct column_sink sink);
 void parquet_encoder_close(struct parquet_encoder *e);
 
 /* A column without any value needs no column_vector_end() before. */
-int parquet_chunk_write(struct parquet_encoder *e, const struct parquet_path *path, uint32_t rows,
-                        struct parquet_chunk *ret);
+[[nodiscard]] int parquet_chunk_write(struct parquet_encoder *e, const struct parquet_path *path,
+                                      uint32_t rows, struct parquet_chunk *ret);
 
 /* Is a less than b, in Parquet's order for the type? */
 bool parquet_value_is_less(enum column_type type, struct parquet_value a, struct parquet_value b);

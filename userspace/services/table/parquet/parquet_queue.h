@@ -24,6 +24,6 @@ void parquet_queue_close(struct parquet_queue *q);
 /* Takes the rows of the batch, which has some, and leaves it empty. */
 int parquet_queue_add(struct parquet_queue *q, struct column_batch *b);
 /* Writes all row groups that were added. */
-int parquet_queue_flush(struct parquet_queue *q);
+[[nodiscard]] int parquet_queue_flush(struct parquet_queue *q);
 
 #endif

@@ -105,14 +105,15 @@ static inline struct asl_text asl_value_text(const struct asl_value *v)
 }
 
 /* branch.c. A function that allocates returns NULL without memory, and sets x->out_of_memory. */
-void *asl_held_alloc(struct asl_execution *x, size_t bytes);
+[[nodiscard]] void *asl_held_alloc(struct asl_execution *x, size_t bytes);
 /* A copy, or one more reference to `like` if the text is all of that. `like` may be NULL. */
-struct asl_value *asl_value_new(struct asl_execution *x, struct asl_text text,
-                                struct asl_value *like);
+[[nodiscard]] struct asl_value *asl_value_new(struct asl_execution *x, struct asl_text text,
+                                              struct asl_value *like);
 void asl_value_drop(struct asl_execution *x, struct asl_value **v);
 /* It takes the input. The branch is ready. */
-struct asl_branch *asl_branch_new(struct asl_execution *x, struct asl_branch *parent,
-                                  const struct asl_scope *scope, struct asl_value *input);
+[[nodiscard]] struct asl_branch *asl_branch_new(struct asl_execution *x, struct asl_branch *parent,
+                                                const struct asl_scope *scope,
+                                                struct asl_value *input);
 /* These two cancel what is running, and trace that unless t is NULL. */
 void asl_branch_free(struct asl_turn *t, struct asl_branch *b);
 void asl_fork_free(struct asl_turn *t, struct asl_branch *b);

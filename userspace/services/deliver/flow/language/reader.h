@@ -30,7 +30,7 @@ struct asl_reader {
 };
 
 /* Zeroed. */
-void *asl_alloc(struct asl_reader *r, size_t bytes);
+[[nodiscard]] void *asl_alloc(struct asl_reader *r, size_t bytes);
 void asl_blocks_free(struct asl_block *blocks);
 /* A terminated copy. Its `at` is NULL without memory. */
 struct asl_text asl_keep(struct asl_reader *r, struct asl_text text);

@@ -215,8 +215,8 @@ static void child_start(struct asl_turn *t, struct asl_fork *f)
         t->item = ASL_NONE;
     }
     if (size_check(t, input.bytes, "item"))
-        asl_branch_new(t->x, t->b, &s->scope[s->type == ASL_MAP ? 0 : f->started],
-                       asl_value_new(t->x, input, f->input));
+        (void)asl_branch_new(t->x, t->b, &s->scope[s->type == ASL_MAP ? 0 : f->started],
+                             asl_value_new(t->x, input, f->input));
 }
 
 static void fork_go_on(struct asl_turn *t)

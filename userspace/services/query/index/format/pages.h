@@ -24,7 +24,7 @@ static inline void pages_fini(struct pages *p)
 
 /* Makes room for so many bytes in the last page. Returns 1 when a page was begun for that, 0 when
  * there was room, or -ENOMEM. */
-static inline int pages_reserve(struct pages *p, uint32_t bytes)
+[[nodiscard]] static inline int pages_reserve(struct pages *p, uint32_t bytes)
 {
     if (p->n > 0 && p->at[p->n - 1].used + bytes <= INDEX_ROOM)
         return 0;

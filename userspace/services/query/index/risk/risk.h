@@ -74,7 +74,7 @@ bool risk_end_segment(struct risk *r, const uint8_t digest[SHA256_BYTES]);
 /* --- saved ------------------------------------------------------------------------------------ */
 
 /* The bytes are to be freed. They are always the same at the same place. */
-int risk_save(const struct risk *r, uint8_t **ret, size_t *ret_bytes);
+[[nodiscard]] int risk_save(const struct risk *r, uint8_t **ret, size_t *ret_bytes);
 int risk_load(struct risk **ret, uint64_t next, const uint8_t digest[SHA256_BYTES],
               const uint8_t *data, size_t bytes);
 
@@ -83,7 +83,7 @@ void risk_mark(struct risk *r);
 /* The record at the mark. It is 0 if there is none, or if symbols were forgotten since. */
 uint64_t risk_marked(const struct risk *r);
 /* Saves the changes since the mark. */
-int risk_save_changes(const struct risk *r, uint8_t **ret, size_t *ret_bytes);
+[[nodiscard]] int risk_save_changes(const struct risk *r, uint8_t **ret, size_t *ret_bytes);
 /* Moves a state that is at that mark to the place where the changes were saved. */
 int risk_load_changes(struct risk *r, uint64_t next, const uint8_t digest[SHA256_BYTES],
                       const uint8_t *data, size_t bytes);
