@@ -360,7 +360,7 @@ compile_commands.json: $(GEN_H) $(SKEL_H) ## write the compiler's commands and t
 	    printf "\"command\": \"%s -idirafter userspace/client\"}", $$0 } END { print "\n]" }' >$@
 
 tidy: ## check style, layout and dependency direction
-	@tests/tidy.sh
+	@tests/lint/tidy.sh
 
 lint: ## check C, shell, Python and JavaScript with cppcheck, shellcheck, flake8, mypy and eslint
 	@tests/lint/lint.sh

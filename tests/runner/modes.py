@@ -243,7 +243,7 @@ def linters(sample: Sample, changed: list[str]) -> Task:
 
 def lint() -> list[Task]:
     """what .ci/run begins with: tidy and the linters, with cppcheck for the changed files and a sample"""
-    return [step("tests/tidy.sh", 60, [], packages="lint"), linters(Sample(), changed_files())]
+    return [step("tests/lint/tidy.sh", 60, [], packages="lint"), linters(Sample(), changed_files())]
 
 
 def due() -> list[Task]:

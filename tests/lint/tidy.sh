@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # tidy.sh - style, layout and dependency direction, as STYLE.md says. Prints what falls short; exit 1 then.
 set -uo pipefail
-cd "$(dirname "$0")/.." || exit 1
+cd "$(dirname "$0")/../.." || exit 1
 rc=0
 bad() { printf '%s\n' "$*"; rc=1; }
 
