@@ -14,7 +14,7 @@
 #include "cluster/columns/stripe_writer.h"
 #include "cluster/node/node_call.h"
 #include "cluster/peers/peer.h"
-#include "store/dedupe/search.h"
+#include "store/dedupe/joint.h"
 #include "tests/sim/stripes.h"
 
 #define TINY_EVENTS 20u /* in runs whose packs have frames of both kinds */
@@ -61,6 +61,14 @@ int __wrap_stripe_keys_find(struct sealed_kept *kept, const struct sealed_pack *
     if (found == 1 && n != NULL)
         reach(RARE_DUPLICATE_IN_STRIPE);
     return found;
+}
+
+/* A search takes no time here, so it would never pay for the joint filter. */
+WRAP(joint_extend);
+void __wrap_joint_extend(struct joint *j, struct timeline *t, const struct dedupe_question *q,
+                         uint64_t lost_ns)
+{
+    __real_joint_extend(j, t, q, NS_PER_S);
 }
 
 WRAP(pack_writer_use_stripes);
