@@ -22,10 +22,10 @@
 #define LOOK_NS  (100 * NS_PER_MS)
 #define GRANT_NS NS_PER_S /* a pause ends so long after the last look */
 /* Queries must still be answered at the end of a pause. */
-#define BACKLOG_BYTES_MAX  (PARTS_WITHOUT_BYTES_MAX / 4 * 3)
-#define SPARE_BYTES        (2ull << 30) /* a pause needs so much above log.disk_free_bytes_min */
-#define UNSAVED_BYTES_MAX  (512u << 20) /* of indexes that wait for the job `index` */
-#define NOT_COUNTED        UINT64_MAX
+#define BACKLOG_BYTES_MAX (PARTS_WITHOUT_BYTES_MAX / 4 * 3)
+#define SPARE_BYTES       (2ull << 30) /* a pause needs so much above log.disk_free_bytes_min */
+#define UNSAVED_BYTES_MAX (512u << 20) /* of indexes that wait for the job `index` */
+#define NOT_COUNTED       UINT64_MAX
 
 /* Both are NOT_COUNTED while the load is light. */
 struct datagram_counts {
