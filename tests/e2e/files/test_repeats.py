@@ -220,6 +220,8 @@ def test_send_doubts_a_split_day_and_the_joined_parts_mend_it(feed: Feed, way: s
         feed.load(first, pipe=True)
     said = feed.load(*[first] * (way != "pipes"), second, words=words, pipe=way == "pipes", code=4)
     assert "1 of its rows was not stored" in said and "join all parts" in said and "--overlap" in said
+    assert "warning: 1 of its rows" in feed.load(second, words=words, pipe=way == "pipes")
+    assert "not stored" not in feed.load(first, words=words, pipe=way == "pipes")
     feed.load(*[DAY] if words else [DAY[:3], DAY[3:]], words=words, pipe=True)
     assert len(feed.shown()) == len(DAY)
     assert "not stored" not in feed.load(DAY, trades(4, 5, 6), words=words)

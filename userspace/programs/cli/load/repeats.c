@@ -45,6 +45,15 @@ static void bar_add(struct repeats *r, const struct row_fields *f, const struct 
     r->has_duplicate_bar = true;
 }
 
+static void duplicate_add(struct repeats *r, struct call_repeats *to, const void *event,
+                          size_t bytes, const struct row_fields *f)
+{
+    struct call_row row = call_row_read(event, bytes);
+
+    row.has_id = !is_computed(r, f->id);
+    call_repeats_add(to, &row);
+}
+
 /* is_resent: the load itself may have stored the row. */
 static void row_add(struct repeats *r, const void *event, size_t bytes,
                     const struct sluice_outcome *o, bool is_resent)
@@ -62,16 +71,36 @@ static void row_add(struct repeats *r, const void *event, size_t bytes,
         bar_add(r, &f, o);
         pthread_mutex_unlock(&r->mutex);
     } else if (is_judged) {
-        struct call_row row = call_row_read(event, bytes);
+        duplicate_add(r, &r->file, event, bytes, &f);
+    }
+}
 
-        row.has_id = !is_computed(r, f.id);
-        call_repeats_add(&r->file, &row);
+/* A first try has stored a batch's new rows in one record, after all other originals. */
+static void first_try_add(struct repeats *r, const uint8_t *events, const uint32_t *bytes,
+                          const struct sluice_receipt *receipt)
+{
+    uint64_t own = 0;
+    struct row_fields f;
+
+    for (size_t i = 0; i < receipt->outcomes; i++)
+        own = MAX(own, receipt->outcome[i].index);
+    for (size_t i = 0; i < receipt->outcomes; events += bytes[i++]) {
+        const struct sluice_outcome *o = &receipt->outcome[i];
+
+        if (o->reason != sluice_v1_Reason_DUPLICATE || !row_fields_read(&f, events, bytes[i]))
+            continue;
+        if (o->index < own && f.type != sluice_v1_EventType_BAR)
+            duplicate_add(r, &r->first_try, events, bytes[i], &f);
+        else
+            call_repeats_add_new(&r->first_try, f.type);
     }
 }
 
 void repeats_add(struct repeats *r, const uint8_t *events, const uint32_t *bytes,
                  const struct sluice_receipt *receipt)
 {
+    if (!r->file.has_new && !r->first_try.is_repeat)
+        first_try_add(r, events, bytes, receipt);
     for (size_t i = 0; i < receipt->outcomes; events += bytes[i++]) {
         const struct sluice_outcome *o = &receipt->outcome[i];
 
@@ -82,10 +111,11 @@ void repeats_add(struct repeats *r, const uint8_t *events, const uint32_t *bytes
 
 void repeats_file_end(struct repeats *r, const char *path, bool overlaps)
 {
-    const struct call_repeats file = r->file;
-    const bool is_doubt = file.has_new && file.trades > 0;
+    const bool is_retry = r->file.is_repeat && !r->file.has_new;
+    const struct call_repeats file = is_retry ? r->first_try : r->file;
+    const bool is_doubt = r->file.has_new && file.trades > 0;
 
-    r->file = (struct call_repeats){ 0 };
+    r->file = r->first_try = (struct call_repeats){ 0 };
     if (overlaps || !call_repeats_are_doubtful(&file))
         return;
     r->has_doubt |= is_doubt;

@@ -17,9 +17,10 @@ struct sluice_receipt;
 
 struct repeats {
     pthread_mutex_t mutex;
-    struct call_repeats file; /* of the open file */
-    _Atomic bool has_mapping; /* the open file is read by one */
-    bool has_doubt;           /* about the trades of any file */
+    struct call_repeats file;      /* of the open file */
+    struct call_repeats first_try; /* as an earlier load of that file would have seen it */
+    _Atomic bool has_mapping;      /* the open file is read by one */
+    bool has_doubt;                /* about the trades of any file */
 
     struct repeated_bar *bar; /* in the order of their receipts, from the first duplicate on */
     size_t bars, bar_room;
