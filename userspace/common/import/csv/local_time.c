@@ -181,6 +181,8 @@ struct clock {
 
 static bool word_take(struct clock *c, const char *word)
 {
+    if (c->at == c->end || (*c->at | 0x20) != (*word | 0x20)) /* their cases may differ */
+        return false;
     const size_t bytes = strlen(word);
 
     if ((size_t)(c->end - c->at) < bytes || strncasecmp(c->at, word, bytes) != 0)

@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "base/clock.h"
@@ -77,6 +78,8 @@ static unsigned time_kind(const char *text, enum form_time_unit *ret_unit)
 
 bool survey_is_among(const char *text, const char *words)
 {
+    if (isdigit((unsigned char)*text) && strchr(words, *text) == NULL) /* most cells are numbers */
+        return false;
     const size_t bytes = strlen(text);
     const char *at = strcasestr(words + 1, text);
 
@@ -109,7 +112,7 @@ void survey_value_add(struct survey_column *c, unsigned record, const char *valu
         value++;
     while (bytes > 0 && isspace((unsigned char)value[bytes - 1]))
         bytes--;
-    snprintf(text, sizeof text, "%.*s", (int)bytes, value);
+    *(char *)mempcpy(text, value, MIN(bytes, sizeof text - 1)) = '\0';
     if (text[0] == '\0')
         return;
     look = number_look(value, number_size_bytes(value, bytes));
