@@ -512,6 +512,24 @@ static void a_busy_node_merges_each_event_once(void **state)
     dedupe_rig_fini(&g);
 }
 
+/* Each run covers the whole hour, as in a backfill with a file for each symbol. */
+static void runs_that_late_events_all_ask_do_not_wait(void **state)
+{
+    struct rig g;
+
+    open_with_wide_merges(&g);
+    for (unsigned i = 0; i < 6000; i++) {
+        const uint64_t ns = g.now_ns + dedupe_rig_random(&g) % (3600 * 1000000000ull);
+
+        assert_int_equal(dedupe_rig_admit_at(&g, dedupe_rig_key(g.count), ns, 0), DEDUPE_NEW);
+        dedupe_rig_commit(&g, g.index);
+        dedupe_rig_settle(&g);
+        assert_in_range(dedupe_rig_stats(&g).runs, 0, 20);
+    }
+    dedupe_rig_check_all(&g);
+    dedupe_rig_fini(&g);
+}
+
 /* The caller here rests for ever, unless merges are behind. */
 static void merges_that_rest_say_when_they_are_behind(void **state)
 {
@@ -585,6 +603,7 @@ int main(void)
         cmocka_unit_test(runs_are_merged_up_to_their_limit),
         cmocka_unit_test(the_number_of_runs_stops_growing),
         cmocka_unit_test(a_busy_node_merges_each_event_once),
+        cmocka_unit_test(runs_that_late_events_all_ask_do_not_wait),
         cmocka_unit_test(merges_that_rest_say_when_they_are_behind),
         cmocka_unit_test(a_small_part_of_the_index_is_not_written_anew_for_the_archive),
     };

@@ -33,6 +33,7 @@
 #define RUN_KEYS_MAX     (128ull << 20)
 #define MERGE_INPUTS_MAX 64u
 #define MERGE_WAIT_NS    (3600 * NS_PER_S) /* of a new run, for others to be merged with */
+#define RUNS_ASKED_MAX   12u               /* if a look-up asks more, no run waits */
 #define MERGE_STEP_KEYS  32768u            /* of one call, in a merge or a pass: 1.3 MiB */
 #define MERGE_JOBS       3u
 #define LOOKUPS          (DEDUPE_LOOKUPS_MAX + 8u) /* some are answered, and not fetched yet */
@@ -185,11 +186,12 @@ struct dedupe {
     alignas(CACHE_LINE) struct ring answered;
     _Atomic uint64_t lookups, lookups_per_s, lookup_ns, second_ns;
     uint64_t second_lookups, second_calls, second_wait_ns; /* since second_ns */
-    _Atomic uint64_t unseen_ns;                            /* no event up to `unseen` is later */
-    uint64_t impatient_ns; /* until then, nothing waits for the archive: it was too slow */
-    uint64_t filtered;     /* the generation of the set for which the filters are complete */
-    uint64_t lent;         /* of run_bytes: dedupe_lend() */
-    bool cold;             /* reads take long: the disk is asked for many at a time */
+    _Atomic uint64_t crowded;   /* the last generation in which too many runs were asked */
+    _Atomic uint64_t unseen_ns; /* no event up to `unseen` is later */
+    uint64_t impatient_ns;      /* until then, nothing waits for the archive: it was too slow */
+    uint64_t filtered;          /* the generation of the set for which the filters are complete */
+    uint64_t lent;              /* of run_bytes: dedupe_lend() */
+    bool cold;                  /* reads take long: the disk is asked for many at a time */
     unsigned active_n, active_at;
     struct lookup *active[LOOKUPS]; /* taken from the ring */
     alignas(CACHE_LINE) uint8_t page[2 * RUN_PAGE_BYTES];

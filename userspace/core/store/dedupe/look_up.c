@@ -122,6 +122,7 @@ struct group {
     bool here[GROUP];      /* may be in the run that is asked */
     struct filter_bits bits[GROUP];
     uint64_t reads;
+    uint32_t runs; /* whose filters were asked */
 };
 
 /* first: read after the set of runs was taken. So if a forgotten event has come again, and is in
@@ -179,12 +180,15 @@ static int find_in_run(struct dedupe *d, struct group *g, const struct run *r, u
 static void ask_filter(struct group *g, const struct run *r, const uint64_t *filter)
 {
     const struct entry *e = &g->lookup->entry[g->from];
+    const uint64_t *block[GROUP];
 
-    for (uint32_t i = 0; i < g->n; i++)
+    for (uint32_t i = 0; i < g->n; i++) {
+        block[i] = run_filter_at(r, filter, e[i].key);
         if (g->here[i])
-            __builtin_prefetch(run_filter_at(r, filter, e[i].key));
+            __builtin_prefetch(block[i]);
+    }
     for (uint32_t i = 0; i < g->n; i++)
-        g->here[i] = g->here[i] && filter_may_have(run_filter_at(r, filter, e[i].key), &g->bits[i]);
+        g->here[i] = g->here[i] && filter_may_have(block[i], &g->bits[i]);
 }
 
 /* The same by its filter on the disk. */
@@ -219,9 +223,12 @@ static int ask_run(struct dedupe *d, struct group *g, const struct run *r)
                                       : run_times_may_have(&r->times, e[i].timestamp_ns));
         any = any || g->here[i];
     }
-    if (any && filter != NULL)
+    if (!any)
+        return 0;
+    g->runs++;
+    if (filter != NULL)
         ask_filter(g, r, filter);
-    else if (any)
+    else
         error = ask_file(d, g, r);
     for (uint32_t i = 0; i < g->n && error >= 0 && d->cold; i++)
         if (g->here[i])
@@ -286,7 +293,7 @@ static int answer_some(struct dedupe *d, struct lookup *l)
     uint64_t begun_ns = clock_monotonic_ns();
     struct run_set *s = runs_hold(d);
     const uint64_t first = atomic_load_explicit(&d->first, memory_order_acquire);
-    const uint64_t archived = archive_end(s, first);
+    const uint64_t archived = archive_end(s, first), generation = s->generation;
     struct group g;
     int e = 0, away;
 
@@ -296,6 +303,8 @@ static int answer_some(struct dedupe *d, struct lookup *l)
     for (uint32_t i = s->count; i-- > 0 && e == 0;)
         e = ask_run(d, &g, s->run[i]);
     runs_let_go(d, s);
+    if (g.runs > RUNS_ASKED_MAX)
+        atomic_store_explicit(&d->crowded, generation, memory_order_relaxed);
     d->cold = clock_monotonic_ns() - begun_ns > g.reads * COLD_NS && g.reads > 0;
     if (e == 0 && d->find_archived != NULL && (away = ask_archive(d, &g, archived)) < 0) {
         wait_or_refuse(d, l, away);

@@ -4,7 +4,8 @@
  * A run has a level, the logarithm to base 4 of its size in tables. At least four neighbours of one
  * level, with what lies between them, are merged, if the result has no more than run_keys_max
  * events. A new run first waits up to MERGE_WAIT_NS for MERGE_INPUTS_MAX of them. By default those
- * make a full run, which stays as it is, so a busy node merges each event once. Small merges go
+ * make a full run, which stays as it is, so a busy node merges each event once. No run waits while
+ * late events ask many. Small merges go
  * before large ones, so a large one does not hold up the small. The newest runs, which fill a
  * table, stay apart: a start reads them.
  *
@@ -48,6 +49,15 @@ bool run_is_full(const struct dedupe *d, const struct run *r)
     return r->info.count * MERGE_INPUTS_MIN > d->run_keys_max;
 }
 
+/* Late events have just asked many runs, which costs more than an early merge. A flush has usually
+ * made a new set since. */
+static bool is_crowded(const struct dedupe *d, const struct run_set *s)
+{
+    const uint64_t generation = atomic_load_explicit(&d->crowded, memory_order_relaxed);
+
+    return generation != 0 && generation + 1 >= s->generation;
+}
+
 /* Finds neighbours from `at` on that are free and not above level. Returns how many there are up to
  * the last one of exactly that level, or 0 if they are too few, or wait for more. */
 static uint32_t merge_window(const struct dedupe *d, const struct run_set *s, uint32_t at,
@@ -76,7 +86,8 @@ static uint32_t merge_window(const struct dedupe *d, const struct run_set *s, ui
     is_wide = keys > keys_max || i - at >= (i < newest ? MERGE_INPUTS_MAX / 2 : MERGE_INPUTS_MAX);
     if (same < MERGE_INPUTS_MIN)
         return 0;
-    if (is_wide || run_is_full(d, oldest) || clock_monotonic_ns() >= oldest->waits_until_ns)
+    if (is_wide || is_crowded(d, s) || run_is_full(d, oldest) ||
+        clock_monotonic_ns() >= oldest->waits_until_ns)
         return end - at;
     return 0;
 }

@@ -70,14 +70,6 @@ void run_times_add(struct run_times *t, uint64_t timestamp_ns)
     t->bits[bit / 64 % RUN_TIME_WORDS] |= 1ull << bit % 64;
 }
 
-bool run_times_may_have(const struct run_times *t, uint64_t timestamp_ns)
-{
-    uint64_t bit = timestamp_ns >> RUN_TIME_SHIFT;
-
-    return timestamp_ns >= t->first_ns && timestamp_ns <= t->last_ns &&
-           (t->bits[bit / 64 % RUN_TIME_WORDS] >> bit % 64 & 1) != 0;
-}
-
 /* --- opening ------------------------------------------------------------------------------------
  */
 

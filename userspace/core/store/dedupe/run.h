@@ -80,7 +80,13 @@ void run_evict(const struct run *r);
 void run_times_none(struct run_times *t);
 void run_times_add(struct run_times *t, uint64_t timestamp_ns);
 /* Can an event of that time be among them? */
-bool run_times_may_have(const struct run_times *t, uint64_t timestamp_ns);
+static inline bool run_times_may_have(const struct run_times *t, uint64_t timestamp_ns)
+{
+    uint64_t bit = timestamp_ns >> RUN_TIME_SHIFT;
+
+    return timestamp_ns >= t->first_ns && timestamp_ns <= t->last_ns &&
+           (t->bits[bit / 64 % RUN_TIME_WORDS] >> bit % 64 & 1) != 0;
+}
 
 /* Reads the filter into ret, which has run_filter_bytes() bytes, and checks it. */
 int run_read_filter(const struct run *r, void *ret);
