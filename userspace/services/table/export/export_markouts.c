@@ -42,7 +42,7 @@ int export_markouts_put(struct column_batch *b, const struct rows_columns *chose
 {
     const struct column_divisor by = column_divisor_of(DECIMAL_SCALE_MAX - b->schema.decimals);
     const uint32_t first = b->rows - n, step = chosen->offsets;
-    bool is_rounded[EVENT_BATCH_VECTOR_ROWS] = { false }, is_mid_rounded;
+    bool is_rounded[EVENT_BATCH_VECTOR_ROWS] = { false }, is_mid_rounded = false;
     int rounded = 0;
 
     assert(n <= EVENT_BATCH_VECTOR_ROWS && n <= b->rows);
