@@ -8,6 +8,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include <semaphore.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
@@ -35,10 +36,14 @@ static void overflow_the_stack(void *arg)
     frame[1] = 0;
 }
 
-static void get_a_watchdogs_signal(void *arg)
+/* While a thread starts another, its own signals may be unblocked. So this waits for the end of
+ * that. */
+static void get_a_watchdogs_signal(void *is_started)
 {
     const pid_t victim = getpid();
 
+    while (sem_wait(is_started) < 0) {
+    }
     if (fork() == 0)
         _exit(kill(victim, SIGABRT));
     for (;;)
@@ -99,12 +104,15 @@ static void let_a_watchdog_end_another_thread(void *arg)
 {
     sigset_t abort_signal;
     struct thread other = { 0 };
+    sem_t is_started;
 
+    sem_init(&is_started, 0, 0);
     sigemptyset(&abort_signal);
     sigaddset(&abort_signal, SIGABRT);
     pthread_sigmask(SIG_BLOCK, &abort_signal, NULL);
     crash_mark_set_working(true);
-    if (thread_start(&other, "other", get_a_watchdogs_signal, NULL) == 0)
+    if (thread_start(&other, "other", get_a_watchdogs_signal, &is_started) == 0 &&
+        sem_post(&is_started) == 0)
         thread_join(&other);
 }
 
