@@ -83,7 +83,7 @@ def test_table():
 def test_export():
     """an export has the same trades"""
     with open(os.path.join(WORK, "export.parquet"), "wb") as f:
-        f.write(node.cli("query", "--format", "parquet").stdout)
+        f.write(node.cli("query", "--source", "f", "--source", "g", "--format", "parquet").stdout)
     expect_trades("""import duckdb
 db = duckdb.connect()
 db.execute("create view events as select * from 'export.parquet'")
