@@ -20,6 +20,7 @@
 #include <sys/param.h>
 
 #include "base/report.h"
+#include "base/thread/step_back.h"
 #include "cluster/disk/pack_check.h"
 #include "cluster/disk/stub.h"
 #include "cluster/disk/tiers.h"
@@ -144,9 +145,11 @@ static void look_at_wanted(struct scrub *s)
 
     if (index == 0)
         return;
+    step_back_on_disk(false); /* events or queries are refused until the repair */
     (void)pack_check_all(s->disk, &(struct pack_check){ on_damaged, NULL, s, index });
     while (is_damaged && index != 0 && !job_stops(j))
         is_damaged = look(s, &index, NULL);
+    step_back_on_disk(true);
     s->wanted_ns = job_now_ns(j) + SCRUB_AGAIN_NS;
 }
 

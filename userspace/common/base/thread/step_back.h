@@ -60,10 +60,16 @@ static inline void step_back_to(int niceness)
     step_back_lengthen_slice();
 }
 
+/* A busy disk may keep each request of the idle class waiting for ten seconds. */
+static inline void step_back_on_disk(bool is_idle)
+{
+    (void)syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, gettid(), is_idle ? IOPRIO_IDLE : 0);
+}
+
 static inline void step_back(void)
 {
     step_back_to(19);
-    (void)syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, gettid(), IOPRIO_IDLE);
+    step_back_on_disk(true);
 }
 
 /* For work that a busy machine must still get done. */
