@@ -111,7 +111,7 @@ void repeats_add(struct repeats *r, const uint8_t *events, const uint32_t *bytes
 
 void repeats_file_end(struct repeats *r, const char *path, bool overlaps)
 {
-    const bool is_retry = r->file.is_repeat && !r->file.has_new;
+    const bool is_retry = r->file.is_repeat && !r->file.has_new && r->first_try.trades > 0;
     const struct call_repeats file = is_retry ? r->first_try : r->file;
     const bool is_doubt = r->file.has_new && file.trades > 0;
 
