@@ -124,6 +124,7 @@ static void a_full_filter_begins_anew_and_loses_no_event(void **state)
             assert_int_equal(archived_find(archived, &q, &found), 0);
         }
         assert_int_equal(archived_joint_bytes(archived), 8192);
+        archived_rest(archived); /* or the neighbours of earlier hits would answer */
         expect_found(0, COLD, 7);
     }
 }
