@@ -5,9 +5,8 @@
  * level, with what lies between them, are merged, if the result has no more than run_keys_max
  * events. A new run first waits up to MERGE_WAIT_NS for MERGE_INPUTS_MAX of them. By default those
  * make a full run, which stays as it is, so a busy node merges each event once. No run waits while
- * late events ask many. Small merges go
- * before large ones, so a large one does not hold up the small. The newest runs, which fill a
- * table, stay apart: a start reads them.
+ * late events ask many. Small merges go before large ones, so a large one does not hold up the
+ * small. The newest runs, which fill a table, stay apart: a start reads them.
  *
  * Each run keeps a descriptor open, so beyond RUNS_WANTED runs up to the last full one, one merge
  * at a time may exceed run_keys_max. An event is then written once more whenever the index has
